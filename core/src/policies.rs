@@ -2,7 +2,7 @@
 //! defragmentations of etcd, and the installation of Cilium. Each is a pure function in
 //! [`POLICIES`].
 
-use crate::cilium::{self, ControlPlane, Found};
+use crate::cilium::{self, NetworkReading};
 use crate::cluster::add_versions;
 use crate::operations::{defragment_policy, policy, reboot_policy, unfinished_cilium_upgrade};
 use ichor_crds::{
@@ -27,12 +27,11 @@ pub struct Facts<'a> {
     pub control_planes: &'a [&'a TalosMachine],
     /// The cluster's operations.
     pub operations: &'a [&'a TalosOperation],
-    /// What was found of Cilium in the cluster, or why it cannot be read. `None` while the read is
-    /// in progress.
-    pub cilium: Option<Result<&'a (Found, ControlPlane), &'a str>>,
+    /// The result of reading the cluster's pod network; `None` while the read is in progress.
+    pub cilium: Option<NetworkReading<'a>>,
     /// Whether this process has seen the cluster's creation, or has seen the cluster without an
-    /// automatic handover to Cilium. See [`cilium::Facts::is_known`].
-    pub is_handover_known: bool,
+    /// automatic handover to Cilium. See [`cilium::Facts::is_handover_setting_recent`].
+    pub is_handover_setting_recent: bool,
     /// The current time.
     pub now: Timestamp,
 }
@@ -91,13 +90,13 @@ fn upgrade(facts: &Facts<'_>, status: &TalosClusterStatus, refusal: Option<&str>
 
 fn reboot(facts: &Facts<'_>, status: &TalosClusterStatus, refusal: Option<&str>) -> Outcome {
     let mut outcome = Outcome::unchanged(status);
-    let record = &mut outcome.status.automatic_reboot;
+    let automatic_reboot = &mut outcome.status.automatic_reboot;
     if let Some(why) = refusal {
-        record.get_or_insert_default().refusal = Some(why.to_owned());
+        automatic_reboot.get_or_insert_default().refusal = Some(why.to_owned());
         return outcome;
     }
     let decision = reboot_policy::decide(facts.cluster, facts.complete_machines, facts.operations);
-    *record = decision.record;
+    *automatic_reboot = decision.record;
     outcome.start = decision.start;
     outcome
 }
@@ -142,16 +141,16 @@ fn install_cilium(
     let mut outcome = Outcome::unchanged(status);
     let cilium_facts = cilium::Facts {
         cluster: facts.cluster,
-        unfinished: unfinished_cilium_upgrade(facts.operations),
-        seen: facts.cilium,
-        is_known: facts.is_handover_known,
+        unfinished_operation: unfinished_cilium_upgrade(facts.operations),
+        network_reading: facts.cilium,
+        is_handover_setting_recent: facts.is_handover_setting_recent,
     };
     outcome.start = cilium::report(&mut outcome.status, cilium_facts, facts.now);
     if let Some(why) = refusal {
         let why = format!("its operation is refused ({why})");
-        let seen = Some(Err(why.as_str()));
+        let network_reading = Some(Err(why.as_str()));
         let refused = cilium::Facts {
-            seen,
+            network_reading,
             ..cilium_facts
         };
         outcome.start = cilium::report(&mut outcome.status, refused, facts.now);

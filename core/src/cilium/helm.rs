@@ -2,7 +2,7 @@
 //!
 //! Both the steps of an operation and `ichor init` use these decisions.
 
-use super::Found;
+use super::PodNetwork;
 use super::job::{HelmJob, objects};
 use super::plan::{Request, plan};
 use crate::talos::limits::Limits;
@@ -18,14 +18,14 @@ pub struct BeforeHelm {
     pub jobs: Vec<String>,
     /// Whether a Pod of any of Ichor's Jobs may still be running.
     pub has_running_pod: bool,
-    /// The state of Cilium in the cluster. It is read after the Pods. So if no Pod was running, no
-    /// Job can have changed this state since.
-    pub found: Found,
+    /// The state of Cilium in the cluster. The caller reads this state after the Pods. So if no Pod
+    /// was running, no Job can have changed the state since.
+    pub found: PodNetwork,
     /// The kubeconfig for a new Job, or the reason why it could not be created.
     pub kubeconfig: Result<String, String>,
 }
 
-/// The current state of an attempt's Job.
+/// The current state of the Job that runs Helm.
 #[derive(Debug)]
 pub enum HelmRun {
     /// The Job exists.
@@ -108,6 +108,7 @@ pub fn await_helm(name: &str, run: &HelmRun, waited: Duration, limits: &Limits) 
                 HelmAction::End(job_to_delete, outcome)
             }
         },
+        // The Job is gone, but the deployed revision shows that the Job has succeeded.
         HelmRun::Gone { deployed_by } if deployed_by.as_deref() == Some(name) => {
             HelmAction::End(None, Outcome::Done)
         }

@@ -1,7 +1,9 @@
 //! Builds the Job that runs Helm in the managed cluster, and interprets the Job's state.
+//!
+//! An [`Attempt`] is one run of Helm, and has its own Job.
 
 use super::plan::Attempt;
-use super::{Found, values};
+use super::{PodNetwork, values};
 use crate::common::text::{listed, remote};
 use crate::common::time::in_words;
 use crate::talos::limits::Limits;
@@ -21,12 +23,12 @@ pub const JOB: &str = "ichor.maesh.dev/job";
 /// The label of a Helm revision whose value is the hash of the user's values.
 pub const VALUES: &str = "ichor.maesh.dev/values";
 
-const CHART: &str = "https://helm.cilium.io";
-const IMAGE: &str = "docker.io/alpine/helm:4.3.0";
+const DEFAULT_CHART: &str = "https://helm.cilium.io";
+const DEFAULT_IMAGE: &str = "docker.io/alpine/helm:4.3.0";
 /// Time limit of the Job, in seconds. The certificate in the Job's kubeconfig is valid for longer.
-const DEADLINE: u64 = 600;
+const DEADLINE_SECONDS: u64 = 600;
 /// The time that each agent adds to the time limit of Cilium's rollout.
-const PER_AGENT: Duration = Duration::from_secs(30);
+const ROLLOUT_TIME_PER_AGENT: Duration = Duration::from_secs(30);
 /// Maximum length of the log excerpt in a failure message, in bytes.
 const LOG_MAX: usize = 700;
 
@@ -40,14 +42,14 @@ pub fn job_name(attempt: &str) -> String {
 /// `pull` fetches the chart. If some settings must not change, `render` renders the chart, and
 /// `check` fails if those settings would change. Only the last container, `apply`, changes the
 /// cluster.
-fn commands(attempt: &Attempt<'_>, job: &str) -> Vec<(&'static str, Vec<String>)> {
+fn helm_commands(attempt: &Attempt<'_>, job: &str) -> Vec<(&'static str, Vec<String>)> {
     let words = |text: &str| text.split(' ').map(str::to_owned).collect::<Vec<_>>();
     let mut pull = words("pull --untar --untardir=/work");
     pull.push(format!(
         "--version={}",
         attempt.request.version.trim_start_matches('v')
     ));
-    match attempt.settings.chart.as_deref().unwrap_or(CHART) {
+    match attempt.settings.chart.as_deref().unwrap_or(DEFAULT_CHART) {
         reference if reference.starts_with("oci://") => pull.push(reference.to_owned()),
         repository => pull.extend([format!("--repo={repository}"), "cilium".to_owned()]),
     }
@@ -139,7 +141,7 @@ pub fn objects(attempt: &Attempt<'_>, name: &str, kubeconfig: &str) -> [Value; 2
         "metadata": {"name": name, "labels": {JOB: name}},
         "spec": {
             "backoffLimit": 0,
-            "activeDeadlineSeconds": DEADLINE,
+            "activeDeadlineSeconds": DEADLINE_SECONDS,
             "ttlSecondsAfterFinished": 86_400,
             "template": {"metadata": {"labels": {JOB: name}}, "spec": pod_spec(attempt, name)},
         },
@@ -150,8 +152,12 @@ pub fn objects(attempt: &Attempt<'_>, name: &str, kubeconfig: &str) -> [Value; 2
 /// Returns the spec of the Job's Pod. All Helm commands but the last run as init containers, so
 /// they run in order, and a failure stops the commands that follow.
 fn pod_spec(attempt: &Attempt<'_>, job: &str) -> Value {
-    let image = attempt.settings.helm_image.as_deref().unwrap_or(IMAGE);
-    let mut init_containers: Vec<_> = commands(attempt, job)
+    let image = attempt
+        .settings
+        .helm_image
+        .as_deref()
+        .unwrap_or(DEFAULT_IMAGE);
+    let mut init_containers: Vec<_> = helm_commands(attempt, job)
         .into_iter()
         .map(|(name, arguments)| helm_container(name, image, &arguments))
         .collect();
@@ -250,7 +256,7 @@ impl HelmJob {
         match stuck {
             Some(why) if waited >= limits.observe => Outcome::Failed(why),
             Some(why) => Outcome::Waiting(why),
-            None if waited >= Duration::from_secs(2 * DEADLINE) => {
+            None if waited >= Duration::from_secs(2 * DEADLINE_SECONDS) => {
                 Outcome::Failed(format!("{job} has not ended within {}", in_words(waited)))
             }
             None => Outcome::Waiting(format!("{job} runs in namespace {NAMESPACE}")),
@@ -315,14 +321,14 @@ fn log_tail(log: &str) -> String {
 
 /// Decides whether Cilium has rolled out: all agents are updated and available, and all Nodes are
 /// ready. `waited` is the time since the start of the attempt.
-pub fn rollout(found: &Found, waited: Duration, limits: &Limits) -> Outcome {
-    let unready: Vec<_> = found
+pub fn rollout(pod_network: &PodNetwork, waited: Duration, limits: &Limits) -> Outcome {
+    let unready: Vec<_> = pod_network
         .nodes
         .iter()
         .filter(|(_, is_ready)| !is_ready)
         .map(|(name, _)| name.clone())
         .collect();
-    let why = match &found.agents {
+    let why = match &pod_network.agents {
         None => "Cilium has no DaemonSet".to_owned(),
         Some(agents) if !agents.have_rolled_out() => format!(
             "{} of {} agents of Cilium are updated and available",
@@ -333,8 +339,9 @@ pub fn rollout(found: &Found, waited: Duration, limits: &Limits) -> Outcome {
         }
         Some(_) => return Outcome::Done,
     };
-    let node_count = u32::try_from(found.nodes.len()).unwrap_or(u32::MAX);
-    let limit = limits.overdue + PER_AGENT.min(limits.overdue / 30) * node_count;
+    let node_count = u32::try_from(pod_network.nodes.len()).unwrap_or(u32::MAX);
+    // The time for each agent shrinks with a short `limits.overdue`, to a thirtieth of that limit.
+    let limit = limits.overdue + ROLLOUT_TIME_PER_AGENT.min(limits.overdue / 30) * node_count;
     if waited < limit {
         return Outcome::Waiting(why);
     }

@@ -15,10 +15,10 @@ mod tests;
 pub use crate::talos::outcome::Outcome;
 pub use helm::{BeforeHelm, HelmAction, HelmRun, NewJob, await_helm, start_helm};
 pub use job::{HelmJob, JOB, NAMESPACE, SECRET, VALUES, job_name, objects, rollout};
-pub use plan::{Attempt, Base, Request, plan, step_error};
-pub use report::{Facts, is_polled, report};
+pub use plan::{Attempt, Base, Request, plan, skipped_minor_error};
+pub use report::{Facts, NetworkReading, is_polled, report};
 
-use crate::cluster::manifests::is_of_git;
+use crate::cluster::manifests::is_managed_by_gitops;
 use crate::common::text::hash;
 use ichor_crds::{CiliumSettings, CniHandover, CniProvider, TalosCluster};
 use ichor_machineconfig::{Config, Typos, network};
@@ -89,7 +89,7 @@ fn values(settings: &CiliumSettings) -> &str {
         .trim_start_matches('\u{feff}')
 }
 
-/// What a control plane says about the network of its cluster.
+/// The network settings of a cluster, as read from one of its control planes.
 #[derive(Clone, Debug, Default)]
 pub struct ControlPlane {
     /// The name of the control plane's Node.
@@ -132,7 +132,7 @@ pub struct Agents {
     /// The name of the Helm release in the DaemonSet's annotations.
     pub release: Option<String>,
     /// Whether the DaemonSet has the labels or annotations of Flux or Argo CD.
-    pub is_of_git: bool,
+    pub is_managed_by_gitops: bool,
     /// The image and the environment of the agents, and the entries of their ConfigMap.
     pub settings: BTreeMap<String, String>,
     /// The number of Nodes that should run an agent.
@@ -170,7 +170,7 @@ impl Agents {
         Self {
             namespace: text(&metadata["namespace"]).unwrap_or_default(),
             release: text(&metadata["annotations"]["meta.helm.sh/release-name"]),
-            is_of_git: is_of_git(daemon_set),
+            is_managed_by_gitops: is_managed_by_gitops(daemon_set),
             settings,
             desired: count("desiredNumberScheduled"),
             ready,
@@ -199,7 +199,7 @@ pub struct Revision {
 /// The state of the pod network in a cluster. The type has no `Debug`, because the values of a Helm
 /// release may contain secrets.
 #[derive(Clone, Default)]
-pub struct Found {
+pub struct PodNetwork {
     /// The agents of Cilium.
     pub agents: Option<Agents>,
     /// The name of the DaemonSet of another pod network, such as Flannel.
@@ -219,11 +219,13 @@ pub struct Found {
 enum Owner {
     /// Cilium is absent, or Ichor has begun an installation that has not finished.
     Nobody,
+    /// A Job of Ichor has created the deployed Helm revision, or an earlier revision.
     Ichor,
+    /// A person, Talos, Flux or Argo CD has installed Cilium.
     Other,
 }
 
-impl Found {
+impl PodNetwork {
     /// Returns the namespace and the name of the release.
     pub fn release(&self) -> (&str, &str) {
         let agents = self.agents.as_ref();
@@ -242,14 +244,14 @@ impl Found {
     }
 
     /// Returns the deployed revision.
-    pub fn revision(&self) -> Option<&Revision> {
+    pub fn deployed_revision(&self) -> Option<&Revision> {
         self.revisions
             .iter()
             .rfind(|revision| revision.status == "deployed")
     }
 
     /// Returns the tag of the agents' image.
-    fn tag(&self) -> Option<&str> {
+    fn image_tag(&self) -> Option<&str> {
         let image = self.agents.as_ref()?.settings.get("image")?;
         let without_digest = image.split('@').next()?;
         let (_, tag) = without_digest.rsplit_once(':')?;
@@ -263,13 +265,13 @@ impl Found {
             .deployed
             .as_ref()
             .map(|(version, _)| version.as_str())
-            .or(self.tag())?;
+            .or(self.image_tag())?;
         Some(format!("v{}", version.trim_start_matches('v')))
     }
 
     /// Whether a user created the revision by running Helm manually. Helm copies the labels of the
     /// previous revision, so such a revision has the same Job label as an earlier revision.
-    fn is_by_hand(&self, revision: &Revision) -> bool {
+    fn is_manual_revision(&self, revision: &Revision) -> bool {
         self.revisions
             .iter()
             .any(|other| other.number < revision.number && other.job == revision.job)
@@ -279,8 +281,8 @@ impl Found {
         let is_unfinished_installation = |agents: &Agents| {
             agents.release.is_some() && self.base.as_ref().is_some_and(|base| base.is_installation)
         };
-        match (&self.agents, self.revision()) {
-            (Some(agents), _) if agents.is_of_git => Owner::Other,
+        match (&self.agents, self.deployed_revision()) {
+            (Some(agents), _) if agents.is_managed_by_gitops => Owner::Other,
             (_, Some(revision)) if revision.job.is_some() => Owner::Ichor,
             (agents, None) if agents.as_ref().is_none_or(is_unfinished_installation) => {
                 Owner::Nobody

@@ -1,6 +1,6 @@
-//! Decides whether Helm may run, and with which values.
+//! Decides whether Helm may apply Cilium's chart to a cluster, and with which values.
 
-use super::{Agents, ControlPlane, Found, Owner, handover, settings, values_hash};
+use super::{Agents, ControlPlane, Owner, PodNetwork, handover, settings, values_hash};
 use crate::HasConditions as _;
 use crate::common::text::host_of;
 use crate::common::version::Minor;
@@ -69,7 +69,7 @@ pub struct Attempt<'a> {
 
 /// Returns an error message if the change from `running` to `target` skips a minor release of
 /// Cilium, upwards or downwards.
-pub fn step_error(running: &str, target: &str) -> Option<String> {
+pub fn skipped_minor_error(running: &str, target: &str) -> Option<String> {
     let (running, target) = Minor::of(running).zip(Minor::of(target))?;
     let (side, first) = if running.skips_minor(target) {
         ("after", format!(", first to {}", running.next()))
@@ -85,9 +85,12 @@ pub fn step_error(running: &str, target: &str) -> Option<String> {
 
 /// Returns why Ichor does not install Cilium: the cluster has another pod network, or Talos
 /// installs Cilium itself. `None` if neither is the case.
-pub(super) fn other_network(found: &Found, control_plane: &ControlPlane) -> Option<String> {
+pub(super) fn installation_refusal(
+    pod_network: &PodNetwork,
+    control_plane: &ControlPlane,
+) -> Option<String> {
     let flannel = || control_plane.installs("kube-flannel").then_some("Flannel");
-    match found.other.as_deref().or_else(flannel) {
+    match pod_network.other.as_deref().or_else(flannel) {
         Some(other) => Some(format!(
             "the cluster has the pod network {other}. Changing that is a planned outage: see docs/guides/cilium.md"
         )),
@@ -99,16 +102,24 @@ pub(super) fn other_network(found: &Found, control_plane: &ControlPlane) -> Opti
 
 /// Returns why Ichor cannot take over a Cilium that somebody else has installed, or `None` if it
 /// can.
-pub(super) fn handover_refusal(found: &Found, control_plane: &ControlPlane) -> Option<String> {
-    let why = match &found.agents {
+pub(super) fn handover_refusal(
+    pod_network: &PodNetwork,
+    control_plane: &ControlPlane,
+) -> Option<String> {
+    let why = match &pod_network.agents {
         None => "its Helm release has no DaemonSet; repair or uninstall the release",
-        Some(agents) if agents.is_of_git => {
+        Some(agents) if agents.is_managed_by_gitops => {
             "Flux or Argo CD manages it. Release it there without deleting it (docs/guides/cilium.md), and remove their labels and annotations from its DaemonSet"
         }
         _ if control_plane.installs("cilium") => {
             "it is still a manifest in the configuration of Talos. Remove that from the patch; Talos deletes nothing"
         }
-        _ if found.version().as_deref().and_then(Minor::of).is_none() => {
+        _ if pod_network
+            .version()
+            .as_deref()
+            .and_then(Minor::of)
+            .is_none() =>
+        {
             "the tag of its image is not a version"
         }
         _ => return None,
@@ -117,22 +128,22 @@ pub(super) fn handover_refusal(found: &Found, control_plane: &ControlPlane) -> O
 }
 
 /// Plans an attempt. No other Job may be running. The error says why the request is refused.
-pub fn plan<'a>(request: Request<'a>, found: &'a Found) -> Result<Attempt<'a>, String> {
+pub fn plan<'a>(request: Request<'a>, pod_network: &'a PodNetwork) -> Result<Attempt<'a>, String> {
     let settings =
         settings(request.cluster).ok_or("spec.cni.provider of the TalosCluster is not cilium")?;
     let values_hash = values_hash(settings)
         .map_err(|why| format!("spec.cni.cilium.values of the TalosCluster {why}"))?;
-    let owner = found.owner();
-    if let Some(why) = refusal(request, found, owner) {
+    let owner = pod_network.owner();
+    if let Some(why) = refusal(request, pod_network, owner) {
         return Err(why);
     }
-    let mut keep = match &found.agents {
+    let mut keep = match &pod_network.agents {
         Some(agents) if owner != Owner::Nobody => agents.settings.clone(),
         _ => BTreeMap::new(),
     };
-    let base = match &found.base {
+    let base = match &pod_network.base {
         Some(base) if owner == Owner::Ichor => base.clone(),
-        _ => new_base(request, found, owner, &keep),
+        _ => new_base(request, pod_network, owner, &keep),
     };
     if owner == Owner::Ichor {
         // An upgrade may change all settings but two. A different IPAM mode would give all Pods new
@@ -143,16 +154,16 @@ pub fn plan<'a>(request: Request<'a>, found: &'a Found) -> Result<Attempt<'a>, S
             name == "ipam" || (name == REPLACES_PROXY && (value == "true") != has_proxy)
         });
     }
-    let abandoned = found.revisions.last().filter(|revision| {
+    let abandoned = pod_network.revisions.last().filter(|revision| {
         revision.status.starts_with("pending-")
             && revision.job.is_some()
-            && !found.is_by_hand(revision)
+            && !pod_network.is_manual_revision(revision)
     });
     Ok(Attempt {
         request,
         settings,
         values_hash,
-        release: found.release(),
+        release: pod_network.release(),
         base,
         is_handover: owner == Owner::Other,
         keep,
@@ -164,20 +175,20 @@ pub fn plan<'a>(request: Request<'a>, found: &'a Found) -> Result<Attempt<'a>, S
 /// release, or else the values that Talos needs. `running` has the settings of the agents.
 fn new_base(
     request: Request<'_>,
-    found: &Found,
+    pod_network: &PodNetwork,
     owner: Owner,
     running: &BTreeMap<String, String>,
 ) -> Base {
     let is_installation = owner == Owner::Nobody;
-    let mut values: Value = match &found.deployed {
+    let mut values: Value = match &pod_network.deployed {
         Some((_, values)) => values.as_object().cloned().unwrap_or_default().into(),
-        None => for_talos(request, (owner == Owner::Other).then_some(running)),
+        None => values_for_talos(request, (owner == Owner::Other).then_some(running)),
     };
     // With `upgradeCompatibility`, later charts keep the defaults of the first minor release.
     let running_version = if is_installation {
         None
     } else {
-        found.version()
+        pod_network.version()
     };
     let first_version = running_version.as_deref().unwrap_or(request.version);
     if let Some(minor) = Minor::of(first_version)
@@ -192,23 +203,23 @@ fn new_base(
 }
 
 /// Returns why Helm may not run for this request, or `None` if it may.
-fn refusal(request: Request<'_>, found: &Found, owner: Owner) -> Option<String> {
-    let running = found.version().unwrap_or_default();
+fn refusal(request: Request<'_>, pod_network: &PodNetwork, owner: Owner) -> Option<String> {
+    let running = pod_network.version().unwrap_or_default();
     let target = request.version;
     match owner {
-        Owner::Nobody => other_network(found, request.control_plane),
+        Owner::Nobody => installation_refusal(pod_network, request.control_plane),
         Owner::Other if !is_handover_requested(request.cluster) => {
             Some("somebody else has installed Cilium, so Ichor leaves it alone. See spec.cni.handover of the TalosCluster".to_owned())
         }
         Owner::Other => {
-            if let Some(why) = handover_refusal(found, request.control_plane) {
+            if let Some(why) = handover_refusal(pod_network, request.control_plane) {
                 return Some(why);
             }
             (running != target).then(|| {
                 format!("Ichor has not taken Cilium over yet, and that keeps its version {running}")
             })
         }
-        Owner::Ichor => upgrade_refusal(found, &running, target),
+        Owner::Ichor => upgrade_refusal(pod_network, &running, target),
     }
 }
 
@@ -223,15 +234,18 @@ fn is_handover_requested(cluster: &TalosCluster) -> bool {
 }
 
 /// Returns why a Cilium that Ichor manages cannot go from `running` to `target`.
-fn upgrade_refusal(found: &Found, running: &str, target: &str) -> Option<String> {
-    if let Some(why) = step_error(running, target) {
+fn upgrade_refusal(pod_network: &PodNetwork, running: &str, target: &str) -> Option<String> {
+    if let Some(why) = skipped_minor_error(running, target) {
         return Some(format!("{target} {why}"));
     }
     // A failed attempt may already have given the agents a newer image than the deployed chart
     // has. Repeating that attempt is not a move to the next minor release.
-    let newest_minor = Minor::of(running).max(found.tag().and_then(Minor::of));
+    let newest_minor = Minor::of(running).max(pod_network.image_tag().and_then(Minor::of));
     let is_next_minor = newest_minor < Minor::of(target);
-    let has_rolled_out = found.agents.as_ref().is_some_and(Agents::have_rolled_out);
+    let has_rolled_out = pod_network
+        .agents
+        .as_ref()
+        .is_some_and(Agents::have_rolled_out);
     (is_next_minor && !has_rolled_out).then(|| {
         format!("the agents of Cilium {running} have not rolled out, so it cannot go to the next minor release")
     })
@@ -239,7 +253,7 @@ fn upgrade_refusal(found: &Found, running: &str, target: &str) -> Option<String>
 
 /// Returns the Helm values that Cilium needs on Talos. For the handover of a Cilium that was
 /// installed from a manifest, `running` has the settings of its agents, which the values keep.
-fn for_talos(request: Request<'_>, running: Option<&BTreeMap<String, String>>) -> Value {
+fn values_for_talos(request: Request<'_>, running: Option<&BTreeMap<String, String>>) -> Value {
     let cluster = request.cluster;
     let control_plane = request.control_plane;
     let mut values = json!({

@@ -1,8 +1,8 @@
 //! Reports Cilium in the status of a cluster, and decides when Ichor starts an installation or a
-//! handover by itself.
+//! handover by itself. In a handover, Ichor takes over a Cilium that somebody else has installed.
 
-use super::plan::{REPLACES_PROXY, handover_refusal, other_network};
-use super::{ControlPlane, Found, Owner, handover, settings, values_hash};
+use super::plan::{REPLACES_PROXY, handover_refusal, installation_refusal};
+use super::{ControlPlane, Owner, PodNetwork, handover, settings, values_hash};
 use crate::common::automatic::automatic;
 use crate::common::text::{LINE_MAX, namespace_flag, shorten};
 use ichor_crds::conditions::{CILIUM, cluster as reason};
@@ -14,37 +14,44 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
 
+/// Maximum length of `status.ciliumVersion` in the CRD. The API server would reject a status with
+/// a longer version.
+const VERSION_LENGTH_MAX: usize = 64;
+
+/// The pod network of a cluster with the settings of a control plane, or the reason why Ichor
+/// cannot continue, such as a failed read.
+pub type NetworkReading<'a> = Result<&'a (PodNetwork, ControlPlane), &'a str>;
+
 /// The facts about a cluster from which its Cilium status is derived.
 #[derive(Clone, Copy)]
 pub struct Facts<'a> {
     /// The TalosCluster.
     pub cluster: &'a TalosCluster,
     /// The cluster's unfinished operation for Cilium, if any.
-    pub unfinished: Option<&'a TalosOperation>,
-    /// The state of the cluster's pod network, or the reason why Ichor cannot continue; `None`
-    /// while the cluster is still being read.
-    pub seen: Option<Result<&'a (Found, ControlPlane), &'a str>>,
+    pub unfinished_operation: Option<&'a TalosOperation>,
+    /// The result of reading the cluster's pod network; `None` while the read is in progress.
+    pub network_reading: Option<NetworkReading<'a>>,
     /// Whether this process has seen the creation of the cluster, or has seen the cluster without
     /// `handover: automatic`. If so, `automatic` was set recently, and is not an old setting.
-    pub is_known: bool,
+    pub is_handover_setting_recent: bool,
 }
 
 /// Whether the cluster must be read again periodically, because its Cilium status can change
 /// without an event. That is the case while Ichor waits for the cluster, or for an automatic
 /// handover to become possible (record 0060).
 pub fn is_polled(cluster: &TalosCluster, status: &TalosClusterStatus) -> bool {
-    let is_wanted = handover(cluster) == CniHandover::Automatic;
+    let is_handover_automatic = handover(cluster) == CniHandover::Automatic;
     status.conditions.iter().any(|condition| {
         condition.type_ == CILIUM
             && (condition.reason == reason::CILIUM_PENDING
-                || (condition.reason == reason::CILIUM_NOT_MANAGED && is_wanted))
+                || (condition.reason == reason::CILIUM_NOT_MANAGED && is_handover_automatic))
     })
 }
 
-/// Updates the `Cilium` condition, the Cilium version and the handover record in `status`.
+/// Updates the `Cilium` condition, `status.ciliumVersion` and `status.cniHandover`.
 ///
-/// Returns the operation to create if an installation or a handover should start. Its name is
-/// derived from the cluster, so two processes cannot create two different operations.
+/// Returns the operation to create if an installation or a handover should start. The operation's
+/// name is derived from the cluster, so two processes cannot create two different operations.
 pub fn report(
     status: &mut TalosClusterStatus,
     facts: Facts<'_>,
@@ -70,11 +77,11 @@ pub fn report(
         .map(|condition| condition.reason.as_str());
     // `handover: automatic` may have been set long ago, when it had no effect. Such a setting must
     // not start a handover until the user has set it again.
-    let is_unconfirmed = previous_reason.map_or(!facts.is_known, |previous| {
+    let is_unconfirmed = previous_reason.map_or(!facts.is_handover_setting_recent, |previous| {
         previous == reason::HANDOVER_UNCONFIRMED
     });
     let mut operation_to_create = None;
-    let summary = match facts.seen {
+    let summary = match facts.network_reading {
         _ if is_unconfirmed && handover(cluster) == CniHandover::Automatic => {
             let text = "spec.cni.handover was set before this controller started, perhaps when it had no effect. Set it to manual, and then to automatic";
             Summary::new(reason::HANDOVER_UNCONFIRMED, text)
@@ -83,17 +90,17 @@ pub fn report(
         None if previous_reason.is_some() && !is_unconfirmed => return None,
         None => Summary::pending("the cluster has not been read yet"),
         Some(Err(why)) => Summary::pending(format!("Ichor will try again: {why}")),
-        Some(Ok((found, control_plane))) => {
-            let owner = found.owner();
-            set_version(status, found, owner);
+        Some(Ok((pod_network, control_plane))) => {
+            let owner = pod_network.owner();
+            set_version(status, pod_network, owner);
             if owner == Owner::Ichor {
                 complete_handover(status, now);
             }
             match (
-                facts.unfinished,
-                next(cluster, settings, found, control_plane),
+                facts.unfinished_operation,
+                next_action(cluster, settings, pod_network, control_plane),
             ) {
-                (Some(operation), _) => Summary::unfinished(operation),
+                (Some(operation), _) => Summary::unfinished_operation(operation),
                 (None, Next::Report(summary)) => summary,
                 (None, Next::Start(_)) if cluster.spec.paused == Some(true) => {
                     Summary::pending("the cluster is paused")
@@ -103,7 +110,7 @@ pub fn report(
                         begin_handover(status, now);
                     }
                     let operation = new_operation(cluster, owner, version);
-                    let summary = Summary::unfinished(&operation);
+                    let summary = Summary::unfinished_operation(&operation);
                     operation_to_create = Some(operation);
                     summary
                 }
@@ -141,7 +148,7 @@ impl Summary {
         Self::new(reason::CILIUM_PENDING, message)
     }
 
-    fn unfinished(operation: &TalosOperation) -> Self {
+    fn unfinished_operation(operation: &TalosOperation) -> Self {
         Self::pending(format!(
             "operation {} is not finished",
             operation.name_any()
@@ -157,39 +164,41 @@ enum Next {
     Report(Summary),
 }
 
-fn set_version(status: &mut TalosClusterStatus, found: &Found, owner: Owner) {
+fn set_version(status: &mut TalosClusterStatus, pod_network: &PodNetwork, owner: Owner) {
     status.cilium_version = if owner == Owner::Nobody {
         None
     } else {
-        found.version().filter(|version| version.len() <= 64)
+        pod_network
+            .version()
+            .filter(|version| version.len() <= VERSION_LENGTH_MAX)
     };
 }
 
 fn begin_handover(status: &mut TalosClusterStatus, now: Timestamp) {
-    let record = status.cni_handover.get_or_insert_default();
-    record.phase = CniHandoverPhase::InProgress;
-    record.completed_at = None;
-    record.started_at.get_or_insert(Time(now));
+    let progress = status.cni_handover.get_or_insert_default();
+    progress.phase = CniHandoverPhase::InProgress;
+    progress.completed_at = None;
+    progress.started_at.get_or_insert(Time(now));
 }
 
 /// Marks the handover as completed, if the status records an unfinished handover.
 fn complete_handover(status: &mut TalosClusterStatus, now: Timestamp) {
-    if let Some(record) = status.cni_handover.as_mut()
-        && record.phase != CniHandoverPhase::Completed
+    if let Some(progress) = status.cni_handover.as_mut()
+        && progress.phase != CniHandoverPhase::Completed
     {
-        record.phase = CniHandoverPhase::Completed;
-        record.completed_at = Some(Time(now));
+        progress.phase = CniHandoverPhase::Completed;
+        progress.completed_at = Some(Time(now));
     }
 }
 
-/// Decides whether Ichor starts an installation or a handover. It never starts an upgrade.
-fn next(
+/// Decides whether Ichor starts an installation or a handover. An upgrade is never started here.
+fn next_action(
     cluster: &TalosCluster,
     settings: &CiliumSettings,
-    found: &Found,
+    pod_network: &PodNetwork,
     control_plane: &ControlPlane,
 ) -> Next {
-    let running = found.version().unwrap_or_default();
+    let running = pod_network.version().unwrap_or_default();
     let wanted = settings.version.clone().unwrap_or_default();
     let flag = namespace_flag(cluster.metadata.namespace.as_deref());
     let command = |version: &str| {
@@ -199,12 +208,12 @@ fn next(
         )
     };
     let not_managed = |why: String| Next::Report(Summary::new(reason::CILIUM_NOT_MANAGED, why));
-    let has_ready_node = found.nodes.iter().any(|(_, is_ready)| *is_ready);
-    match (found.owner(), handover(cluster)) {
-        (Owner::Ichor, _) => Next::Report(compare_with_spec(settings, found, control_plane)),
-        (Owner::Nobody, _) => match other_network(found, control_plane) {
+    let has_ready_node = pod_network.nodes.iter().any(|(_, is_ready)| *is_ready);
+    match (pod_network.owner(), handover(cluster)) {
+        (Owner::Ichor, _) => Next::Report(compare_with_spec(settings, pod_network, control_plane)),
+        (Owner::Nobody, _) => match installation_refusal(pod_network, control_plane) {
             Some(why) => not_managed(why),
-            None if found.agents.is_none() && has_ready_node => not_managed(format!(
+            None if pod_network.agents.is_none() && has_ready_node => not_managed(format!(
                 "Nodes are ready, so the cluster has or had a pod network. If that is gone, install Cilium: {}",
                 command(&wanted)
             )),
@@ -213,13 +222,13 @@ fn next(
         (Owner::Other, CniHandover::Disabled) => not_managed(format!(
             "somebody else has installed Cilium {running}, so Ichor leaves it alone. To change that, set spec.cni.handover to manual"
         )),
-        (Owner::Other, _) if let Some(why) = handover_refusal(found, control_plane) => {
+        (Owner::Other, _) if let Some(why) = handover_refusal(pod_network, control_plane) => {
             not_managed(why)
         }
         (Owner::Other, CniHandover::Automatic) => Next::Start(running),
         (Owner::Other, CniHandover::Manual) => {
-            let (namespace, release) = found.release();
-            let values = if found.deployed.is_some() {
+            let (namespace, release) = pod_network.release();
+            let values = if pod_network.deployed.is_some() {
                 "its present values"
             } else {
                 "the values for Talos"
@@ -237,10 +246,10 @@ fn next(
 /// difference, Cilium is reported as installed.
 fn compare_with_spec(
     settings: &CiliumSettings,
-    found: &Found,
+    pod_network: &PodNetwork,
     control_plane: &ControlPlane,
 ) -> Summary {
-    let running = found.version().unwrap_or_default();
+    let running = pod_network.version().unwrap_or_default();
     let wanted = settings.version.clone().unwrap_or_default();
     if running != wanted {
         let text = format!(
@@ -248,16 +257,16 @@ fn compare_with_spec(
         );
         return Summary::new(reason::CILIUM_DIFFERS, text);
     }
-    let deployed = found.revision();
+    let deployed = pod_network.deployed_revision();
     if deployed.and_then(|revision| revision.values.clone()) != values_hash(settings).ok() {
         let text = "spec.cni.cilium.values has changed, and an upgrade of Cilium applies it";
         return Summary::new(reason::CILIUM_DIFFERS, text);
     }
-    if deployed.is_some_and(|revision| found.is_by_hand(revision)) {
+    if deployed.is_some_and(|revision| pod_network.is_manual_revision(revision)) {
         let text = "somebody has changed the Helm release. Put that change into spec.cni.cilium.values, or it is lost with the next upgrade of Cilium";
         return Summary::new(reason::CILIUM_DIFFERS, text);
     }
-    let needs_kube_proxy = found
+    let needs_kube_proxy = pod_network
         .agents
         .as_ref()
         .and_then(|agents| agents.settings.get(REPLACES_PROXY))

@@ -17,7 +17,7 @@ fn cluster(handover: &str) -> TalosCluster {
 }
 
 /// Builds a cluster and its control plane from words.
-fn seen(words: &str) -> (Found, ControlPlane) {
+fn seen(words: &str) -> (PodNetwork, ControlPlane) {
     let has = |word: &str| words.split(' ').any(|it| it == word);
     let settings = [
         (
@@ -34,7 +34,7 @@ fn seen(words: &str) -> (Found, ControlPlane) {
     let agents = Agents {
         namespace: NAMESPACE.to_owned(),
         release: (!has("manifest")).then(|| "cilium".to_owned()),
-        is_of_git: has("flux"),
+        is_managed_by_gitops: has("flux"),
         settings: settings.map(|it| (it.0.to_owned(), it.1.to_owned())).into(),
         desired: 2,
         ready: if has("rolling") { 1 } else { 2 },
@@ -52,7 +52,7 @@ fn seen(words: &str) -> (Found, ControlPlane) {
         has("edited").then(|| revision(2, "deployed", Some("a"))),
         has("person").then(|| revision(2, "pending-upgrade", Some("a"))),
     ];
-    let found = Found {
+    let found = PodNetwork {
         agents: (is_released || has("manifest") || has("begun")).then_some(agents),
         other: has("calico").then(|| "calico-node".to_owned()),
         nodes: vec![("cp".to_owned(), has("ready"))],
@@ -123,7 +123,7 @@ fn cilium_reaches_the_api_without_kube_proxy() {
     ] {
         let (cluster, found, control_plane) = (
             cluster("disabled"),
-            Found::default(),
+            PodNetwork::default(),
             ControlPlane::of(String::new(), &[], configuration),
         );
         let values = plan(
@@ -178,7 +178,7 @@ fn only_a_new_installation_without_ipv4_gets_an_ipv6_underlay() {
 #[test]
 #[rustfmt::skip]
 fn ichor_starts_only_an_installation_without_a_network_or_a_handover_of_today() {
-    for (words, handover, is_known, want) in [
+    for (words, handover, is_handover_setting_recent, want) in [
         ("", "disabled", false, "cilium-install-"),
         ("begun ready", "disabled", true, "cilium-install-"),
         ("ready", "disabled", true, "CiliumNotManaged"),
@@ -192,7 +192,7 @@ fn ichor_starts_only_an_installation_without_a_network_or_a_handover_of_today() 
         ("own", "disabled", true, "CiliumDiffers"),
     ] {
         let (cluster, seen, mut status) = (cluster(handover), seen(words), ichor_crds::TalosClusterStatus::default());
-        let start = report(&mut status, Facts { cluster: &cluster, unfinished: None, seen: Some(Ok(&seen)), is_known }, at(0));
+        let start = report(&mut status, Facts { cluster: &cluster, unfinished_operation: None, network_reading: Some(Ok(&seen)), is_handover_setting_recent }, at(0));
         let got = start.and_then(|it| it.metadata.name).unwrap_or_else(|| status.conditions[0].reason.clone());
         assert!(got.starts_with(want), "{words} {handover}: {got}");
     }
