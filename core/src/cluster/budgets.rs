@@ -62,9 +62,11 @@ impl Budget {
     pub fn is_closed(&self) -> bool {
         let expected = u64::from(self.status.expected_pods.max(1));
         let allows_none = match (&self.spec.max_unavailable, &self.spec.min_available) {
-            (Some(unavailable), _) => scaled(unavailable, expected).is_none_or(|pods| pods == 0),
+            (Some(unavailable), _) => {
+                to_pod_count(unavailable, expected).is_none_or(|pods| pods == 0)
+            }
             (None, Some(available)) => {
-                scaled(available, expected).is_none_or(|pods| pods >= expected)
+                to_pod_count(available, expected).is_none_or(|pods| pods >= expected)
             }
             (None, None) => false,
         };
@@ -72,7 +74,7 @@ impl Budget {
     }
 
     /// Whether the budget covers a Pod with this namespace and these labels.
-    pub fn is_over(&self, namespace: &str, labels: &BTreeMap<String, String>) -> bool {
+    pub fn covers_pod(&self, namespace: &str, labels: &BTreeMap<String, String>) -> bool {
         namespace == self.metadata.namespace && self.selects(labels)
     }
 }
@@ -86,7 +88,7 @@ pub fn covers(selector: Option<LabelSelector>, labels: &BTreeMap<String, String>
 
 /// Converts a count, or a percentage of the `expected` Pods, to a number of Pods. A percentage is
 /// rounded up, as in Kubernetes. Returns `None` for an invalid value.
-fn scaled(value: &IntOrString, expected: u64) -> Option<u64> {
+fn to_pod_count(value: &IntOrString, expected: u64) -> Option<u64> {
     match value {
         IntOrString::Int(pods) => u64::try_from(*pods).ok(),
         IntOrString::String(text) => {
@@ -103,6 +105,7 @@ mod tests {
 
     #[test]
     fn a_budget_is_closed_if_it_needs_every_pod_and_has_no_owner() {
+        // Columns: the spec, `expectedPods`, the number of owners, and whether it is closed.
         for (spec, expected, owners, want) in [
             (json!({"minAvailable": 1}), 1, 0, true),
             (json!({"minAvailable": 1}), 2, 0, false),

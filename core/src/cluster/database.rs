@@ -7,7 +7,7 @@ use ichor_crds::{EtcdAlarm, EtcdDatabase, TalosMachine};
 
 pub(crate) const MIB: i64 = 1 << 20;
 /// A status stores sizes in steps. One step is the quota divided by this number.
-const STEPS: i64 = 64;
+const STEPS_PER_QUOTA: i64 = 64;
 /// Percentage of the quota from which a database is nearly full. The alert uses the same threshold.
 const NEARLY_FULL_PERCENT: i64 = 80;
 
@@ -21,7 +21,7 @@ pub fn round(
     quota: Option<i64>,
     stored: Option<&EtcdDatabase>,
 ) -> EtcdDatabase {
-    let step = (quota.unwrap_or(DEFAULT_QUOTA) / STEPS).max(1);
+    let step = (quota.unwrap_or(DEFAULT_QUOTA) / STEPS_PER_QUOTA).max(1);
     let round_size = |bytes: i64, stored_bytes: Option<i64>| {
         let nearest = (bytes.saturating_add(step / 2) / step).max(1) * step;
         stored_bytes
@@ -110,10 +110,11 @@ fn describe_with(database: &EtcdDatabase, format: impl Fn(i64) -> String) -> Str
     format!("{size} {quota}, {} in use", format(database.used_bytes))
 }
 
-/// Formats a rounded size from a status. [`round`] stores even a tiny size as one step, so one step
-/// is shown as less than two steps.
+/// Formats a rounded size from a status. [`round`] stores even a tiny size as one step, and keeps
+/// that value until the size reaches two steps. So the text for one step is an upper bound, such as
+/// `less than 64 MiB`.
 pub fn format_rounded(database: &EtcdDatabase, bytes: i64) -> String {
-    let step = database.quota_bytes.unwrap_or(DEFAULT_QUOTA) / STEPS;
+    let step = database.quota_bytes.unwrap_or(DEFAULT_QUOTA) / STEPS_PER_QUOTA;
     if bytes <= step {
         format!("less than {}", format_bytes(2 * step))
     } else {
@@ -147,6 +148,7 @@ mod tests {
     #[test]
     fn a_status_changes_only_with_a_whole_step() {
         let mut stored = None;
+        // Columns: the exact size and used size, then the stored sizes, all in MiB.
         for ((size, used), (want_size, want_used)) in [
             ((1, 1), (32, 32)),
             ((100, 47), (96, 32)),

@@ -67,23 +67,23 @@ impl Members {
     pub fn ready(&self, name: &str) -> Result<&Member, Halt> {
         self.check()?;
         let member = self.answers.iter().find(|member| member.name == name);
-        member.ok_or_else(|| self.wait(&format!("etcd on {name} does not respond")))
+        member.ok_or_else(|| self.not_ready(&format!("etcd on {name} does not respond")))
     }
 
     /// Whether the alarm NOSPACE must be disarmed after the defragmentation. Fails if a member is
     /// still at its quota, because etcd would raise the alarm again at the next write.
     pub fn needs_disarming(&self) -> Result<bool, Halt> {
         self.check()?;
-        let is_armed = self.has(EtcdAlarm::NoSpace);
+        let has_nospace_alarm = self.has(EtcdAlarm::NoSpace);
         match self.fullest() {
-            Some(member) if is_armed && percent_of_quota(&member.database) >= 100 => {
+            Some(member) if has_nospace_alarm && percent_of_quota(&member.database) >= 100 => {
                 Err(Halt::Fail(format!(
                     "too little was released, so the alarm NOSPACE stays: etcd on {} still has {}. {RAISE_QUOTA}. Then defragment it again",
                     member.name,
                     describe(&member.database)
                 )))
             }
-            _ => Ok(is_armed),
+            _ => Ok(has_nospace_alarm),
         }
     }
 
@@ -119,8 +119,8 @@ impl Members {
             .collect();
         let healthy = healthy_ids.len();
         match self.answers.iter().map(|member| member.listed).max() {
-            None | Some(0) => Err(self.wait("no control plane lists the members of etcd")),
-            Some(listed) if healthy < listed => Err(self.wait(&format!(
+            None | Some(0) => Err(self.not_ready("no control plane lists the members of etcd")),
+            Some(listed) if healthy < listed => Err(self.not_ready(&format!(
                 "only {healthy} of the {listed} members of etcd are known to be healthy. Start the others, or remove them"
             ))),
             Some(_) => Ok(()),
@@ -136,8 +136,9 @@ impl Members {
         })
     }
 
-    /// Returns a wait whose message also names the control planes that have not responded.
-    fn wait(&self, text: &str) -> Halt {
+    /// Returns a [`Halt`] that makes the caller wait. Its message also names the control planes
+    /// that have not responded.
+    fn not_ready(&self, text: &str) -> Halt {
         match self.failures.as_slice() {
             [] => Halt::wait(NOT_READY, text),
             failures => Halt::wait(NOT_READY, format!("{text} ({})", failures.join("; "))),

@@ -10,7 +10,7 @@ use ichor_crds::{MachineRole, SettingsRecord, TalosClusterSpec, TalosMachine, Up
 
 /// Each minor release of etcd, with the first release of Talos that ships it. The source is
 /// `DefaultEtcdVersion` in Talos's `pkg/machinery/constants`.
-const ETCD: [(Minor, &str); 3] = [
+const ETCD_RELEASES: [(Minor, &str); 3] = [
     (Minor::new(1, 9), "3.5"),
     (Minor::new(1, 11), "3.6"),
     (Minor::new(1, 14), "3.7"),
@@ -55,13 +55,13 @@ impl Downgrade<'_> {
     fn cluster_refusals(&self, target: Minor) -> Vec<String> {
         let contract = contract_of(self.cluster);
         let is_too_new = Minor::of_release(contract).is_none_or(|contract| contract > target);
-        let is_undone = self.cluster.upgrade_policy == Some(UpgradePolicy::Automatic)
+        let would_be_upgraded_again = self.cluster.upgrade_policy == Some(UpgradePolicy::Automatic)
             && is_older(self.version, &self.cluster.talos_version);
         let reasons = [
             is_too_new.then(|| {
                 format!("Talos {target} cannot read contract {contract} of the cluster")
             }),
-            is_undone.then(|| {
+            would_be_upgraded_again.then(|| {
                 format!(
                     "upgradePolicy is automatic, and would upgrade the machines again: first set spec.talosVersion of the TalosCluster to {}",
                     self.version
@@ -117,7 +117,10 @@ fn etcd_version(talos: Minor) -> Option<&'static str> {
     if !talos.is_known_talos() {
         return None;
     }
-    let (_, etcd) = ETCD.iter().rev().find(|(first, _)| *first <= talos)?;
+    let (_, etcd) = ETCD_RELEASES
+        .iter()
+        .rev()
+        .find(|(first, _)| *first <= talos)?;
     Some(etcd)
 }
 
@@ -127,9 +130,9 @@ fn etcd_version(talos: Minor) -> Option<&'static str> {
 fn etcd_refusal(runs: Minor, target: Minor) -> Option<String> {
     let remedy = "only workers can go back, with --role worker";
     match (etcd_version(runs), etcd_version(target)) {
-        (Some(now), Some(then)) => (now != then).then(|| {
+        (Some(running_etcd), Some(target_etcd)) => (running_etcd != target_etcd).then(|| {
             format!(
-                "is a control plane, and Talos {target} has etcd {then}, which does not start on the data of etcd {now}: {remedy}"
+                "is a control plane, and Talos {target} has etcd {target_etcd}, which does not start on the data of etcd {running_etcd}: {remedy}"
             )
         }),
         (None, _) | (_, None) => Some(format!(
@@ -196,6 +199,8 @@ mod tests {
         let needs = |release: &str| json!({"settings": {"minimumTalos": release, "newest": "document New"}});
         let automatic =
             |version: &str| json!({"upgradePolicy": "automatic", "talosVersion": version});
+        // Columns: the role, the running and the target minor release, the changes to the status of
+        // the machine, to the cluster and to the status of another worker, and the refusal.
         #[rustfmt::skip]
         let cases = [
             ("worker", [14, 13], none(), none(), none(), ""),

@@ -29,14 +29,14 @@ pub fn decide(leader: &PodFacts, replicas: &[(PodFacts, bool)], waited: Duration
     } else if elsewhere.any(|(_, is_ready)| *is_ready) {
         Handover::Leave
     } else {
-        after_refusal(waited)
+        wait_or_stay(waited)
     }
 }
 
 /// Decides what the leader does while it cannot be evicted: it waits for a limited time, and then
 /// stays. A refused eviction is worth repeating, because Ichor's `PodDisruptionBudget` allows it
 /// only a moment after the other replica has become ready.
-pub fn after_refusal(waited: Duration) -> Handover {
+pub fn wait_or_stay(waited: Duration) -> Handover {
     if waited < PATIENCE {
         Handover::Wait
     } else {

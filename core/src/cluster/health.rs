@@ -40,15 +40,15 @@ pub fn add_health(
     status.running_talos = running_versions(&approved, TALOS);
     status.running_kubernetes = running_versions(&approved, KUBERNETES);
 
-    let sick = labels_with_health(&approved, Some(false));
+    let unhealthy = labels_with_health(&approved, Some(false));
     let unread = labels_with_health(&approved, None);
     let total = approved.len();
-    let healthy = total - sick.len() - unread.len();
+    let healthy = total - unhealthy.len() - unread.len();
     status.healthy_machines = Some(format!("{healthy}/{total}"));
 
     let count = format!("{healthy} of {total} machines are healthy");
-    let (why, text) = if !sick.is_empty() {
-        let text = format!("{count}. Not healthy: {}", listed(&sick));
+    let (condition_reason, text) = if !unhealthy.is_empty() {
+        let text = format!("{count}. Not healthy: {}", listed(&unhealthy));
         (reason::UNHEALTHY, text)
     } else if !unread.is_empty() {
         let text = format!("{count}. Not read: {}", listed(&unread));
@@ -61,13 +61,13 @@ pub fn add_health(
     condition(
         &mut status.conditions,
         HEALTHY,
-        why == reason::HEALTHY,
-        why,
+        condition_reason == reason::HEALTHY,
+        condition_reason,
         &text,
         cluster.metadata.generation,
         now,
     );
-    // `condition` writes only `True` or `False`.
+    // `condition` writes only `True` or `False`, so the status `Unknown` is set afterwards.
     if let Some(unknown) = status
         .conditions
         .iter_mut()
@@ -127,6 +127,8 @@ mod tests {
             member
         };
         let well = (Some(true), "v1");
+        // Columns: the health and Talos version of each machine, the status of `Healthy`, the
+        // count of healthy machines, and the running versions.
         for (members, want, count, running) in [
             (vec![], "Unknown", "0/0", None),
             (vec![well, well], "True", "2/2", Some("v1")),

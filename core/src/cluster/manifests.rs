@@ -22,9 +22,11 @@ pub const OWNER: &str = "config.k8s.io/owning-inventory";
 pub const MANAGER: &str = "talos";
 /// Maximum number of objects in the status of a cluster.
 const OBJECTS_MAX: usize = 256;
+/// Maximum length of the text that names an object.
+const ID_LENGTH_MAX: usize = 640;
 
 /// The labels and annotations with which Helm, Flux and Argo CD mark their objects.
-const MARKS: [&str; 5] = [
+const TOOL_MARKS: [&str; 5] = [
     "meta.helm.sh/release-name",
     "helm.toolkit.fluxcd.io/name",
     "kustomize.toolkit.fluxcd.io/name",
@@ -32,7 +34,7 @@ const MARKS: [&str; 5] = [
     "argocd.argoproj.io/tracking-id",
 ];
 /// The field managers of Helm, Flux and Argo CD.
-const MANAGERS: [&str; 5] = [
+const TOOL_MANAGERS: [&str; 5] = [
     "helm",
     "helm-controller",
     "kustomize-controller",
@@ -86,7 +88,7 @@ impl Id {
 
     /// Whether this object is the one that `manifest` describes. A manifest without a namespace
     /// means `default`. The namespace in the manifest of a cluster-scoped object is ignored.
-    pub fn is_of(&self, manifest: &Self) -> bool {
+    pub fn is_described_by(&self, manifest: &Self) -> bool {
         let namespace = if manifest.namespace.is_empty() {
             "default"
         } else {
@@ -108,13 +110,13 @@ impl fmt::Display for Id {
             kind.trim_end_matches('.'),
             name.trim_start_matches('/')
         );
-        f.write_str(&shorten(&text, 640))
+        f.write_str(&shorten(&text, ID_LENGTH_MAX))
     }
 }
 
 /// Chooses the control plane from which the manifests are read. In this order, it prefers a machine
 /// that is running, that has no upgrade hold, and that has the newest Talos.
-pub fn source<'a>(
+pub fn source_machine<'a>(
     control_planes: impl Iterator<Item = &'a TalosMachine>,
 ) -> Option<&'a TalosMachine> {
     control_planes.min_by_key(|machine| {
@@ -134,7 +136,7 @@ pub fn source<'a>(
 ///
 /// talosctl, and Talos before v1.13, write objects with the operation `Update`. Without the
 /// conversion, a field that is removed from the manifest would stay in the object.
-pub fn as_applied(live: &Value) -> Option<Vec<Value>> {
+pub fn managed_fields_for_apply(live: &Value) -> Option<Vec<Value>> {
     let entries = live["metadata"]["managedFields"].as_array()?;
     let is_of_talos = |entry: &Value| {
         let manager = &entry["manager"];
@@ -147,7 +149,7 @@ pub fn as_applied(live: &Value) -> Option<Vec<Value>> {
         .find(|entry| entry["operation"] == "Update")?
         .clone();
     for entry in &of_talos {
-        merge(&mut applied["fieldsV1"], &entry["fieldsV1"]);
+        merge_fields(&mut applied["fieldsV1"], &entry["fieldsV1"]);
     }
     applied["manager"] = MANAGER.into();
     applied["operation"] = "Apply".into();
@@ -155,12 +157,12 @@ pub fn as_applied(live: &Value) -> Option<Vec<Value>> {
     Some(others)
 }
 
-fn merge(fields: &mut Value, more: &Value) {
+fn merge_fields(fields: &mut Value, more: &Value) {
     let Some(fields) = fields.as_object_mut() else {
         return;
     };
     for (name, more) in more.as_object().into_iter().flatten() {
-        merge(fields.entry(name).or_insert_with(|| more.clone()), more);
+        merge_fields(fields.entry(name).or_insert_with(|| more.clone()), more);
     }
 }
 
@@ -169,19 +171,23 @@ fn merge(fields: &mut Value, more: &Value) {
 pub fn is_taken_over(live: &Value) -> bool {
     let metadata = &live["metadata"];
     let owner = metadata["annotations"][OWNER].as_str();
-    MARKS.iter().any(|mark| is_marked(metadata, mark))
+    TOOL_MARKS
+        .iter()
+        .any(|mark| has_label_or_annotation(metadata, mark))
         || owner.is_some_and(|inventory| inventory != INVENTORY)
-        || field_managers(metadata).any(|manager| MANAGERS.contains(&manager))
+        || field_managers(metadata).any(|manager| TOOL_MANAGERS.contains(&manager))
 }
 
 /// Whether Flux or Argo CD manages an object. By default, Argo CD 2 sets only the label
 /// `app.kubernetes.io/instance`. Helm charts set that label, too, so it counts only together with a
 /// field manager of Argo CD.
-pub(crate) fn is_of_git(live: &Value) -> bool {
+pub(crate) fn is_managed_by_gitops(live: &Value) -> bool {
     let metadata = &live["metadata"];
     // The first mark is Helm's own.
-    MARKS[1..].iter().any(|mark| is_marked(metadata, mark))
-        || (is_marked(metadata, "app.kubernetes.io/instance")
+    TOOL_MARKS[1..]
+        .iter()
+        .any(|mark| has_label_or_annotation(metadata, mark))
+        || (has_label_or_annotation(metadata, "app.kubernetes.io/instance")
             && field_managers(metadata).any(|manager| manager.starts_with("argocd-")))
 }
 
@@ -190,19 +196,19 @@ fn field_managers(metadata: &Value) -> impl Iterator<Item = &str> {
     entries.filter_map(|entry| entry["manager"].as_str())
 }
 
-fn is_marked(metadata: &Value, mark: &str) -> bool {
-    !(metadata["annotations"][mark].is_null() && metadata["labels"][mark].is_null())
+fn has_label_or_annotation(metadata: &Value, mark: &str) -> bool {
+    !metadata["annotations"][mark].is_null() || !metadata["labels"][mark].is_null()
 }
 
 /// Whether applying a manifest would change the `live` object. `applied` is the result of a dry
 /// run.
 pub fn differs(live: Value, applied: Value) -> bool {
-    settings(live) != settings(applied)
+    comparable_fields(live) != comparable_fields(applied)
 }
 
 /// Reduces an object to what [`differs`] compares. Drops the status, the annotation [`OWNER`], and
 /// all metadata except labels and annotations.
-fn settings(mut object: Value) -> Option<Value> {
+fn comparable_fields(mut object: Value) -> Option<Value> {
     let fields = object.as_object_mut()?;
     fields.remove("status");
     let mut metadata = fields.remove("metadata")?;
@@ -220,16 +226,16 @@ fn settings(mut object: Value) -> Option<Value> {
     Some(object)
 }
 
-/// Lists the objects by state, as in `updated A, B; deleted C`. `words` has the states to list,
+/// Lists the objects by state, as in `updated A, B; deleted C`. `headings` has the states to list,
 /// each with its heading. Returns `None` if no object has one of these states.
-fn summary(objects: &[ManifestObject], words: &[(ManifestState, &str)]) -> Option<String> {
-    let parts = words.iter().filter_map(|(state, word)| {
+fn list_by_state(objects: &[ManifestObject], headings: &[(ManifestState, &str)]) -> Option<String> {
+    let parts = headings.iter().filter_map(|(state, heading)| {
         let names: Vec<_> = objects
             .iter()
             .filter(|object| object.state == *state)
             .map(|object| object.name.clone())
             .collect();
-        (!names.is_empty()).then(|| format!("{word} {}", listed(&names)))
+        (!names.is_empty()).then(|| format!("{heading} {}", listed(&names)))
     });
     let text = parts.collect::<Vec<_>>().join("; ");
     (!text.is_empty()).then_some(text)
@@ -237,7 +243,7 @@ fn summary(objects: &[ManifestObject], words: &[(ManifestState, &str)]) -> Optio
 
 /// Summarizes what applying the manifests has done, or returns `None` if there is nothing to
 /// report. Fails with a message if the API server has `rejected` any object.
-pub fn result(
+pub fn summarize_apply(
     objects: &[ManifestObject],
     rejected: &[String],
     skipped: &[String],
@@ -248,7 +254,7 @@ pub fn result(
             listed(rejected)
         ));
     }
-    let words = [
+    let headings = [
         (ManifestState::Outdated, "updated"),
         (ManifestState::Missing, "created"),
         (ManifestState::Obsolete, "deleted"),
@@ -256,7 +262,7 @@ pub fn result(
     ];
     let skipped = (!skipped.is_empty())
         .then(|| format!("too large for Ichor, so not updated: {}", listed(skipped)));
-    Ok(summary(objects, &words)
+    Ok(list_by_state(objects, &headings)
         .into_iter()
         .chain(skipped)
         .reduce(|first, second| format!("{first}; {second}")))
@@ -272,11 +278,11 @@ pub fn report(
 ) {
     objects.sort();
     objects.truncate(OBJECTS_MAX);
-    let words = [
+    let headings = [
         (ManifestState::Outdated, "Outdated:"),
         (ManifestState::Obsolete, "Obsolete:"),
     ];
-    if let Some(list) = summary(&objects, &words) {
+    if let Some(list) = list_by_state(&objects, &headings) {
         let text = format!(
             "Talos does not update the objects of its manifests, but a TalosOperation applyManifests does. {list}"
         );
@@ -333,10 +339,10 @@ mod tests {
         ] {
             let id = Id::from_key(key).expect("a key");
             let mut manifest = json!({"apiVersion": version, "kind": kind, "metadata": {"namespace": namespace, "name": name}});
-            assert!(id.is_of(&Id::of(&manifest)), "{key}");
+            assert!(id.is_described_by(&Id::of(&manifest)), "{key}");
             assert_eq!(id.to_string(), shown);
             manifest["metadata"]["name"] = "other".into();
-            assert!(!id.is_of(&Id::of(&manifest)), "{key}");
+            assert!(!id.is_described_by(&Id::of(&manifest)), "{key}");
         }
     }
 
@@ -383,7 +389,7 @@ mod tests {
             machine.spec.upgrade_hold = hold.map(str::to_owned);
             machine
         });
-        assert_eq!(source(machines.iter()), machines.last());
+        assert_eq!(source_machine(machines.iter()), machines.last());
     }
 
     #[test]

@@ -7,9 +7,9 @@ use ichor_crds::conditions::DISK_PRESSURE;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 
-const HOSTNAME: &str = "kubernetes.io/hostname";
+const HOSTNAME_LABEL: &str = "kubernetes.io/hostname";
 /// The only field that `matchFields` of a node selector can name.
-const NAME: &str = "metadata.name";
+const NAME_FIELD: &str = "metadata.name";
 /// Prefixes of the taints that Kubernetes, a cloud provider or Cilium sets while a Node is
 /// unhealthy.
 const CONDITION_TAINTS: [&str; 3] = [
@@ -83,7 +83,7 @@ impl KubernetesNode {
 
     /// Whether `name` is the Node's name, or its label `kubernetes.io/hostname`.
     pub fn is_called(&self, name: &str) -> bool {
-        self.name() == name || self.label(HOSTNAME) == Some(name)
+        self.name() == name || self.label(HOSTNAME_LABEL) == Some(name)
     }
 
     /// Whether the kubelet reports that the Node is ready.
@@ -143,7 +143,10 @@ impl Capacity {
     /// Removes the workers that Ichor has powered off from `sick`. They are off on purpose, so a
     /// drain must not wait for them to recover [off-on-purpose].
     #[must_use]
-    pub fn without_off<'a>(mut self, machines: impl IntoIterator<Item = &'a TalosMachine>) -> Self {
+    pub fn without_powered_off<'a>(
+        mut self,
+        machines: impl IntoIterator<Item = &'a TalosMachine>,
+    ) -> Self {
         let powered_off: Vec<String> = machines
             .into_iter()
             .filter(|machine| is_powered_off(machine))
@@ -154,20 +157,20 @@ impl Capacity {
     }
 
     /// Whether a Node other than `nodes` is ready and has disk space for more Pods.
-    pub fn has_room_beside(&self, nodes: &[String]) -> bool {
+    pub fn has_room_outside(&self, nodes: &[String]) -> bool {
         self.healthy
             .iter()
             .any(|node| !nodes.contains(node) && !self.full.contains(node))
     }
 
     /// Whether a Node other than `nodes` is ready.
-    pub fn has_healthy_beside(&self, nodes: &[String]) -> bool {
+    pub fn has_healthy_outside(&self, nodes: &[String]) -> bool {
         self.healthy.iter().any(|node| !nodes.contains(node))
     }
 
     /// Returns the Nodes other than `nodes` that are not ready. They could take Pods once they
     /// recover.
-    pub fn sick_beside(&self, nodes: &[String]) -> Vec<String> {
+    pub fn unready_outside(&self, nodes: &[String]) -> Vec<String> {
         self.sick
             .iter()
             .filter(|node| !nodes.contains(node))
@@ -176,8 +179,8 @@ impl Capacity {
     }
 
     /// Whether there is a schedulable Node other than `nodes`, ready or not.
-    pub fn has_any_beside(&self, nodes: &[String]) -> bool {
-        self.has_healthy_beside(nodes) || !self.sick_beside(nodes).is_empty()
+    pub fn has_any_outside(&self, nodes: &[String]) -> bool {
+        self.has_healthy_outside(nodes) || !self.unready_outside(nodes).is_empty()
     }
 }
 
@@ -217,7 +220,7 @@ impl NodeSelector {
     }
 
     /// Whether any `In` requirement has a value that `is_wanted` accepts, regardless of its key.
-    pub(super) fn lists(&self, is_wanted: impl Fn(&str) -> bool) -> bool {
+    pub(super) fn lists_value(&self, is_wanted: impl Fn(&str) -> bool) -> bool {
         self.node_selector_terms
             .iter()
             .flat_map(Term::requirements)
@@ -227,9 +230,9 @@ impl NodeSelector {
     }
 
     /// Whether the selector can match only Nodes that it lists by name or host name.
-    pub(super) fn is_by_name(&self) -> bool {
+    pub(super) fn selects_only_by_name(&self) -> bool {
         let is_list = |wanted: &Requirement| {
-            wanted.operator == "In" && [HOSTNAME, NAME].contains(&wanted.key.as_str())
+            wanted.operator == "In" && [HOSTNAME_LABEL, NAME_FIELD].contains(&wanted.key.as_str())
         };
         self.node_selector_terms
             .iter()

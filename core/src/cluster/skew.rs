@@ -12,7 +12,7 @@ use ichor_machineconfig::without_variant;
 
 /// The newest known patch release of each minor release of Talos that can be an intermediate step
 /// of an upgrade.
-const TALOS_STEPS: [&str; 4] = ["v1.10.9", "v1.11.6", "v1.12.11", "v1.13.9"];
+const TALOS_STEP_RELEASES: [&str; 4] = ["v1.10.9", "v1.11.6", "v1.12.11", "v1.13.9"];
 
 /// The versions that a machine runs, as far as they are known.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -62,7 +62,7 @@ impl<'a> Running<'a> {
 
     /// Whether the machine runs a newer minor release than `version`, so that an upgrade to
     /// `version` skips the machine.
-    pub fn is_beyond(&self, product: Product, version: &str) -> bool {
+    pub fn has_newer_minor(&self, product: Product, version: &str) -> bool {
         let both = self.minor(product).zip(Minor::of(version));
         both.is_some_and(|(own, target)| own > target)
     }
@@ -85,10 +85,13 @@ pub fn refusals(product: Product, machines: &[Running<'_>], target: Minor) -> Ve
     let oldest = oldest_minor(product, machines);
     let wrong_step = oldest.and_then(|oldest| {
         if target < oldest {
-            return Some(downgrade(name, oldest));
+            return Some(downgrade_refusal(name, oldest));
         }
-        oldest.skips_minor(target).then(|| skip(name, oldest))
+        oldest
+            .skips_minor(target)
+            .then(|| skipped_minor_refusal(name, oldest))
     });
+    // An unknown version (`None`) compares as older, so such a machine is checked, too.
     let mut upgraded = machines
         .iter()
         .filter(|machine| machine.minor(product) <= Some(target));
@@ -108,7 +111,7 @@ fn oldest_minor(product: Product, machines: &[Running<'_>]) -> Option<Minor> {
 
 /// Returns the refusal for a version that is older than the running minor release. `name` is the
 /// name of the product. The text has no subject, and begins with "is older".
-pub fn downgrade(name: &str, runs: Minor) -> String {
+pub fn downgrade_refusal(name: &str, runs: Minor) -> String {
     let rule = if name == Product::Talos.name() {
         "a downgrade goes back one minor release at most, and needs ichor upgrade talos --downgrade"
     } else {
@@ -119,9 +122,9 @@ pub fn downgrade(name: &str, runs: Minor) -> String {
 
 /// Returns the refusal for a version that skips a minor release. `name` is the name of the product.
 /// The text has no subject, and begins with "skips".
-pub fn skip(name: &str, runs: Minor) -> String {
+pub fn skipped_minor_refusal(name: &str, runs: Minor) -> String {
     let next = runs.next();
-    let known = TALOS_STEPS
+    let known = TALOS_STEP_RELEASES
         .into_iter()
         .find(|step| name == Product::Talos.name() && Minor::of(step) == Some(next));
     let version = known.map_or_else(|| format!("{next}.0"), str::to_owned);
@@ -171,7 +174,7 @@ pub fn next_step(product: Product, machines: &[Running<'_>], target: &str) -> Op
     }
     let next = oldest.next();
     let known_steps: &[&str] = match product {
-        Product::Talos => &TALOS_STEPS,
+        Product::Talos => &TALOS_STEP_RELEASES,
         Product::Kubernetes => &[],
     };
     let newest = machines
@@ -196,7 +199,7 @@ pub fn talos_choices(machines: &[Running<'_>], mut offered: Vec<String>) -> Vec<
         };
         let running: Vec<&str> = machines
             .iter()
-            .filter(|machine| !machine.is_beyond(Product::Talos, version))
+            .filter(|machine| !machine.has_newer_minor(Product::Talos, version))
             .filter_map(|machine| machine.talos)
             .collect();
         running.iter().any(|current| current != version)

@@ -88,8 +88,8 @@ pub fn report(cluster: &TalosCluster, secrets: Secrets, now: Timestamp) -> Talos
 /// Returns the Events for what has changed since the status `old`: a lost Bootstrap call, a new
 /// state of the UPS, and a new list of unmanaged Nodes.
 pub fn notices(old: Option<&TalosClusterStatus>, new: &TalosClusterStatus) -> Vec<Notice> {
-    let event = |condition: &Condition, warning: bool| Notice {
-        warning,
+    let warning = |condition: &Condition| Notice {
+        warning: true,
         reason: condition.reason.clone(),
         note: condition.message.clone(),
     };
@@ -98,21 +98,24 @@ pub fn notices(old: Option<&TalosClusterStatus>, new: &TalosClusterStatus) -> Ve
     if let Some(lost) = bootstrap_lost(new)
         && old.and_then(bootstrap_lost).is_none()
     {
-        events.push(event(lost, true));
+        events.push(warning(lost));
     }
 
     let old_reason = old.and_then(mains_power).map(|power| &power.reason);
     if let Some(power) = mains_power(new)
         && Some(&power.reason) != old_reason
     {
-        events.push(event(power, power.status != "True"));
+        events.push(Notice {
+            warning: power.status != "True",
+            ..warning(power)
+        });
     }
 
     let old_message = old.and_then(unmanaged_nodes).map(|nodes| &nodes.message);
     if let Some(nodes) = unmanaged_nodes(new)
         && Some(&nodes.message) != old_message
     {
-        events.push(event(nodes, true));
+        events.push(warning(nodes));
     }
     events
 }

@@ -13,30 +13,30 @@ use std::collections::BTreeSet;
 /// Returns the names of the Nodes that match no approved machine, neither by name nor by UUID.
 /// `nodes` holds the name and the system UUID of each Node. A Node without a UUID is not reported,
 /// because discovery does not count it as an orphan either (record 0136).
-pub fn strays(nodes: &[(String, String)], machines: &[&TalosMachine]) -> Vec<String> {
+pub fn find_nodes(nodes: &[(String, String)], machines: &[&TalosMachine]) -> Vec<String> {
     let approved = || machines.iter().filter(|machine| machine.is_approved());
     let names: BTreeSet<String> = approved().filter_map(|machine| node_of(machine)).collect();
-    let is_stray = |(name, uuid): &&(String, String)| {
+    let is_unmanaged = |(name, uuid): &&(String, String)| {
         !uuid.is_empty()
             && !names.contains(name)
             && !approved().any(|machine| has_uuid_of(uuid, machine.spec.identity.system_uuid()))
     };
     nodes
         .iter()
-        .filter(is_stray)
+        .filter(is_unmanaged)
         .map(|(name, _)| name.clone())
         .collect()
 }
 
-/// Lists the `strays` in the condition `UnmanagedNodes`, or removes the condition if there are
-/// none.
+/// Lists the unmanaged `nodes` in the condition `UnmanagedNodes`, or removes the condition if there
+/// are none.
 pub fn report(
     status: &mut TalosClusterStatus,
     cluster: &TalosCluster,
-    strays: &[String],
+    nodes: &[String],
     now: Timestamp,
 ) {
-    if strays.is_empty() {
+    if nodes.is_empty() {
         status
             .conditions
             .retain(|condition| condition.type_ != UNMANAGED_NODES);
@@ -49,7 +49,7 @@ pub fn report(
     );
     let text = format!(
         "these Nodes have no approved TalosMachine: {}. Keep one with ichor adopt {flags} --add-machine ADDRESS, or wipe it with ichor machine reclaim ADDRESS {flags}",
-        listed(strays)
+        listed(nodes)
     );
     condition(
         &mut status.conditions,

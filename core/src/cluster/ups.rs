@@ -92,7 +92,7 @@ impl UpsReading {
     /// Parses the responses for [`STATUS`], [`RUNTIME`] and [`LOW_RUNTIME`]. Only the status is
     /// required.
     pub fn parse(status: &str, runtime: &str, low_runtime: &str) -> Result<Self, UpsError> {
-        let flags: Vec<_> = value(status, STATUS)?.split_whitespace().collect();
+        let flags: Vec<_> = quoted_value(status, STATUS)?.split_whitespace().collect();
         let has = |flag: &str| flags.contains(&flag);
         // A calibration drains the battery although mains power is available, so it is no outage.
         let supply = if has("CAL") {
@@ -123,20 +123,20 @@ impl UpsReading {
         };
         Ok(Self {
             supply,
-            runtime: seconds(runtime, RUNTIME),
-            low_runtime: seconds(low_runtime, LOW_RUNTIME),
+            runtime: parse_seconds(runtime, RUNTIME),
+            low_runtime: parse_seconds(low_runtime, LOW_RUNTIME),
             flags,
         })
     }
 }
 
-fn seconds(line: &str, variable: &str) -> Option<Duration> {
-    let number = value(line, variable).ok()?.trim().parse().ok()?;
+fn parse_seconds(line: &str, variable: &str) -> Option<Duration> {
+    let number = quoted_value(line, variable).ok()?.trim().parse().ok()?;
     Duration::try_from_secs_f64(number).ok()
 }
 
 /// Returns the quoted value in a response such as `VAR rack ups.status "OB LB"`.
-fn value<'a>(line: &'a str, variable: &str) -> Result<&'a str, UpsError> {
+fn quoted_value<'a>(line: &'a str, variable: &str) -> Result<&'a str, UpsError> {
     let words: Vec<_> = line.trim_end().splitn(4, ' ').collect();
     match words[..] {
         ["VAR", _, name, quoted] if name == variable => quoted

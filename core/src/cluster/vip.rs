@@ -38,7 +38,7 @@ pub fn observe(cluster: &TalosCluster, control_planes: &[&TalosMachine]) -> Opti
         .filter(serves_endpoint)
         .max_by_key(|address| (holders(address).len(), *address));
     let remembered = stored_vip(cluster)
-        .filter(|vip| !is_given_up(cluster, vip, control_planes))
+        .filter(|vip| !is_removed_on_purpose(cluster, vip, control_planes))
         .map(|vip| &vip.address)
         .filter(serves_endpoint);
     let address = configured.or(remembered)?;
@@ -51,7 +51,7 @@ pub fn observe(cluster: &TalosCluster, control_planes: &[&TalosMachine]) -> Opti
 /// Whether a person has removed the VIP on purpose: `spec.accept` allows the removal, and a control
 /// plane that had the VIP still has a configuration. The acceptance alone is not enough. It may be
 /// old, and the VIP may have vanished only because its control plane was removed or wiped.
-fn is_given_up(
+fn is_removed_on_purpose(
     cluster: &TalosCluster,
     vip: &EndpointVip,
     control_planes: &[&TalosMachine],

@@ -7,7 +7,7 @@ use ichor_crds::ABANDON;
 
 /// An admission warning that the plan of a command already contains.
 #[derive(Clone, Copy, Debug)]
-pub enum Planned {
+pub enum PlanWarning {
     /// One of two control planes reboots.
     NoQuorum,
     /// A TalosCluster is abandoned.
@@ -16,7 +16,7 @@ pub enum Planned {
     AbandonedMachine,
 }
 
-impl Planned {
+impl PlanWarning {
     /// Every variant.
     pub const ALL: [Self; 3] = [
         Self::NoQuorum,

@@ -14,10 +14,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 /// The annotation of the leader's Lease that holds an [`Outage`] as JSON.
-const OUTAGE: &str = "ichor.maesh.dev/webhook-unreachable";
+const OUTAGE_ANNOTATION: &str = "ichor.maesh.dev/webhook-unreachable";
 
 /// Number of failed checks in a row that make an outage. A restart of Ichor fails one or two.
-const LASTING: u32 = 5;
+const FAILURES_FOR_OUTAGE: u32 = 5;
 
 /// The name and UUID of the TalosMachine in the dry run. Its first digits spell "ichor".
 const PROBE_UUID: &str = "6963686f-7200-4000-8000-000000000000";
@@ -60,6 +60,8 @@ impl Reach {
         }
         // The webhook also denies with the codes 500 and 504, if one of its own reads fails.
         let is_denied_by_webhook = message.contains(&format!("{GROUP}\" denied the request"));
+        // Bad Request, Forbidden, Conflict and Invalid reject the request itself, and so are no
+        // failure to call the webhook.
         if is_denied_by_webhook || matches!(code, 400 | 403 | 409 | 422) {
             Self::Reached
         } else {
@@ -88,7 +90,7 @@ impl Outage {
     }
 
     fn stored_in(lease: &Lease) -> Option<Self> {
-        serde_json::from_str(lease.annotations().get(OUTAGE)?).ok()
+        serde_json::from_str(lease.annotations().get(OUTAGE_ANNOTATION)?).ok()
     }
 }
 
@@ -104,7 +106,8 @@ pub struct Checks {
 
 impl Checks {
     /// Begins the checks of a new leader. If its predecessor has noted an outage on the Lease, one
-    /// more failure confirms that outage. Otherwise, each restart would hide it for a minute.
+    /// more failure confirms that outage. Otherwise, each restart would hide the outage for a
+    /// minute.
     pub fn new(leader: &str, lease: &Lease) -> Self {
         let inherited = Outage::stored_in(lease).map(|outage| Outage {
             checked_by: leader.to_owned(),
@@ -112,7 +115,11 @@ impl Checks {
         });
         Self {
             leader: leader.to_owned(),
-            failures: if inherited.is_some() { LASTING - 1 } else { 0 },
+            failures: if inherited.is_some() {
+                FAILURES_FOR_OUTAGE - 1
+            } else {
+                0
+            },
             first_failure: inherited,
         }
     }
@@ -138,7 +145,7 @@ impl Checks {
 
     /// Returns the outage, once the failure has lasted.
     pub fn outage(&self) -> Option<&Outage> {
-        if self.failures >= LASTING {
+        if self.failures >= FAILURES_FOR_OUTAGE {
             self.first_failure.as_ref()
         } else {
             None
@@ -156,8 +163,8 @@ impl Checks {
         match self.outage() {
             Some(outage) => updated
                 .annotations_mut()
-                .insert(OUTAGE.to_owned(), json!(outage).to_string()),
-            None => updated.annotations_mut().remove(OUTAGE),
+                .insert(OUTAGE_ANNOTATION.to_owned(), json!(outage).to_string()),
+            None => updated.annotations_mut().remove(OUTAGE_ANNOTATION),
         };
         (updated.annotations() != lease.annotations()).then_some(updated)
     }

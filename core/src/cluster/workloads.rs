@@ -23,11 +23,11 @@ pub const KINDS: [(&str, &str); 2] = [(DAEMON_SET, "daemonsets"), ("Deployment",
 const DAEMON_SET: &str = "DaemonSet";
 /// How long a Pod must stay ready before it counts as working. A crashing Pod without a readiness
 /// probe is ready for a moment after each start.
-const STEADY: Duration = Duration::from_secs(10);
+const MIN_READY_TIME: Duration = Duration::from_secs(10);
 /// Maximum age at which a Pod counts as new. It leaves time to pull the image.
-const NEW: Duration = Duration::from_mins(5);
+const NEW_POD_AGE_MAX: Duration = Duration::from_mins(5);
 /// After a new Pod has begun to work, the rollout counts as advancing for this long.
-const RECENT: Duration = Duration::from_mins(2);
+const PROGRESS_WINDOW: Duration = Duration::from_mins(2);
 
 /// A Deployment or a DaemonSet whose Pods Kubernetes replaces after a change.
 #[derive(Clone, Debug)]
@@ -141,13 +141,13 @@ impl Rollout {
             .into_iter()
             .flatten()
             .find(|condition| condition["type"] == "Ready" && condition["status"] == "True");
-        Some(match ready.zip(time(&metadata["creationTimestamp"])) {
-            Some((ready, created)) => Pod::Ready {
-                created,
-                since: time(&ready["lastTransitionTime"]).unwrap_or(created),
-            },
-            None => Pod::Unready,
-        })
+        if let Some(ready) = ready
+            && let Some(created) = time(&metadata["creationTimestamp"])
+        {
+            let since = time(&ready["lastTransitionTime"]).unwrap_or(created);
+            return Some(Pod::Ready { created, since });
+        }
+        Some(Pod::Unready)
     }
 
     /// Whether the workload works now, and so must also work after a change. A stuck rollout counts
@@ -163,22 +163,24 @@ impl Rollout {
 
     /// Returns how far the rollout is.
     pub fn state(&self, now: Timestamp) -> RolloutState {
-        let steady = STEADY.saturating_add(self.min_ready);
-        let mut is_at_rest = self.is_observed && self.pods.len() >= self.wanted;
+        let required_ready_time = MIN_READY_TIME.saturating_add(self.min_ready);
+        let mut are_pods_settled = self.is_observed && self.pods.len() >= self.wanted;
         let mut is_advancing = false;
         for pod in &self.pods {
             match *pod {
-                Pod::Ready { created, since } if elapsed(since, now) >= steady => {
-                    is_advancing |= elapsed(since, now) < RECENT.saturating_add(steady)
-                        && elapsed(created, now) < NEW.saturating_add(steady);
+                Pod::Ready { created, since } if elapsed(since, now) >= required_ready_time => {
+                    is_advancing |= elapsed(since, now)
+                        < PROGRESS_WINDOW.saturating_add(required_ready_time)
+                        && elapsed(created, now)
+                            < NEW_POD_AGE_MAX.saturating_add(required_ready_time);
                 }
-                Pod::Ready { .. } | Pod::Unready => is_at_rest = false,
+                Pod::Ready { .. } | Pod::Unready => are_pods_settled = false,
                 Pod::OnUnreadyNode => {}
             }
         }
-        if is_at_rest && self.updated >= self.wanted {
+        if are_pods_settled && self.updated >= self.wanted {
             RolloutState::Complete
-        } else if is_at_rest
+        } else if are_pods_settled
             && self.id.kind == DAEMON_SET
             && self.pods.contains(&Pod::OnUnreadyNode)
         {
@@ -241,6 +243,8 @@ pub(crate) mod tests {
 
     #[test]
     fn a_rollout_is_judged_by_the_pods_of_ready_nodes() {
+        // Columns: the kind, the number of updated Pods, the Pods, whether the workload is
+        // available, and the state of the rollout.
         for (kind, updated, pods, is_available, want) in [
             ("DaemonSet", 2, "ready ready foreign", true, Complete),
             ("DaemonSet", 2, "ready down", true, Complete),

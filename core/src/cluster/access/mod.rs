@@ -24,15 +24,15 @@ use std::time::Duration;
 
 /// How long after its creation a request can be signed. After that, the reason for the request is
 /// outdated, and the cluster that it names may have been replaced.
-const OPEN: SignedDuration = SignedDuration::from_hours(168);
+const SIGNING_PERIOD: SignedDuration = SignedDuration::from_hours(168);
 /// Maximum validity of a certificate.
-const LONGEST: SignedDuration = SignedDuration::from_hours(168);
+const VALIDITY_MAX: SignedDuration = SignedDuration::from_hours(168);
 /// How long after its creation an inspection gives access, regardless of when it is signed.
 pub const INSPECTION: SignedDuration = SignedDuration::from_hours(1);
 /// Maximum number of endpoints in a status.
-const ENDPOINTS: usize = 16;
+const ENDPOINTS_MAX: usize = 16;
 /// The remedy in the message of a request that has expired or is invalid.
-const AGAIN: &str = "create another request with ichor talosconfig";
+const NEW_REQUEST_HINT: &str = "create another request with ichor talosconfig";
 
 /// The state of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -54,7 +54,7 @@ pub enum State {
 /// Returns the state that follows from the request alone. Problems of its cluster can still block
 /// an approved request.
 pub fn state(request: &TalosAccessRequest, now: Timestamp) -> State {
-    let ended = |reason, why: &str| State::Ended(reason, format!("{why}; {AGAIN}"));
+    let ended = |reason, why: &str| State::Ended(reason, format!("{why}; {NEW_REQUEST_HINT}"));
     // A request is signed only once. After that, only the expiry of its certificate matters.
     if let Some(end) = certificate_expiry(request) {
         return if now < end {
@@ -80,15 +80,15 @@ pub fn state(request: &TalosAccessRequest, now: Timestamp) -> State {
             }
         };
     }
-    let open_until = created
-        .and_then(|created| created.checked_add(OPEN).ok())
+    let signable_until = created
+        .and_then(|created| created.checked_add(SIGNING_PERIOD).ok())
         .filter(|end| now < *end);
-    match (request.spec.approval, open_until, validity) {
+    match (request.spec.approval, signable_until, validity) {
         (AccessApproval::Denied, ..) => {
             let approver = annotated_user(request, DECIDED_BY);
             State::Ended(reason::DENIED, format!("{approver} denied the request"))
         }
-        (AccessApproval::Approved, ..) if !is_binding(request) => ended(
+        (AccessApproval::Approved, ..) if !has_admission_mark(request) => ended(
             reason::APPROVAL_OUTDATED,
             "the approval is from a version of Ichor that did not sign certificates",
         ),
@@ -105,24 +105,24 @@ fn certificate_expiry(request: &TalosAccessRequest) -> Option<Timestamp> {
     Some(*end)
 }
 
-/// Parses `spec.duration`. Returns `None` unless it is positive and at most [`LONGEST`].
+/// Parses `spec.duration`. Returns `None` unless it is positive and at most [`VALIDITY_MAX`].
 fn requested_validity(request: &TalosAccessRequest) -> Option<SignedDuration> {
     let duration = parse_duration(&request.spec.duration).ok()?;
     let validity = SignedDuration::try_from(duration).ok()?;
-    (validity.is_positive() && validity <= LONGEST).then_some(validity)
+    (validity.is_positive() && validity <= VALIDITY_MAX).then_some(validity)
 }
 
 /// Whether the request is an inspection, which needs no approval [inspect-only-reads].
 ///
-/// When admission has checked the verb `inspect`, it marks the request as it marks an approver's
-/// decision. A copy of a request lacks a valid mark, and so does a request that an earlier version
-/// of Ichor admitted. Both wait for an approver.
+/// After the webhook has checked the verb `inspect`, it sets the annotation [`DECISION_ID`], as it
+/// does for an approver's decision. A copy of a request lacks a valid annotation, and so does a
+/// request that an earlier version of Ichor admitted. Both wait for an approver.
 pub fn is_inspection(request: &TalosAccessRequest) -> bool {
     let spec = &request.spec;
     spec.is_inspection()
         && spec.role == TalosRole::Reader
         && spec.approval == AccessApproval::Pending
-        && is_binding(request)
+        && has_admission_mark(request)
 }
 
 /// Whether a client can use this inspection instead of creating a new request. In five minutes, the
@@ -156,7 +156,7 @@ pub fn is_old(request: &TalosAccessRequest, now: Timestamp, history: Duration) -
 /// Earlier versions of Ichor set no mark, and told approvers that an approval has no effect. They
 /// also let a requester write any unknown annotation. The mark still cannot be forged, because
 /// nobody knows the ID in advance.
-fn is_binding(request: &TalosAccessRequest) -> bool {
+fn has_admission_mark(request: &TalosAccessRequest) -> bool {
     let decision = request.annotations().get(DECISION_ID);
     decision.is_some_and(|id| Some(id.as_str()) == request_id(request))
 }
@@ -172,7 +172,7 @@ fn annotated_user<'a>(request: &'a TalosAccessRequest, name: &str) -> &'a str {
 }
 
 /// Whether the machine is an approved control plane.
-pub fn is_control_plane(machine: &TalosMachine) -> bool {
+pub fn is_approved_control_plane(machine: &TalosMachine) -> bool {
     machine.is_approved() && machine.is_control_plane()
 }
 
@@ -186,7 +186,7 @@ pub fn lacks_rbac(config: &Config) -> bool {
 
 /// Returns [`State::Blocked`] if `role` is less than `os:admin` and an approved machine ignores
 /// roles. Such a machine would give the certificate all permissions.
-pub fn ignored_role<'a>(
+pub fn block_if_roles_ignored<'a>(
     role: &str,
     machines: impl Iterator<Item = &'a TalosMachine>,
 ) -> Option<State> {
@@ -210,12 +210,12 @@ pub fn ignored_role<'a>(
 /// in maintenance mode are left out, because the client would not trust their certificates.
 pub fn endpoints<'a>(machines: impl Iterator<Item = &'a TalosMachine>) -> Vec<String> {
     let addresses: BTreeSet<_> = machines
-        .filter(|machine| is_control_plane(machine) && !is_in_maintenance(machine))
+        .filter(|machine| is_approved_control_plane(machine) && !is_in_maintenance(machine))
         .filter_map(TalosMachine::dial_endpoint)
         .collect();
     addresses
         .into_iter()
-        .take(ENDPOINTS)
+        .take(ENDPOINTS_MAX)
         .map(str::to_owned)
         .collect()
 }

@@ -9,9 +9,11 @@ use serde::de::IgnoredAny;
 
 /// The CSI driver of Longhorn. Its replicas, and not the node affinity of a volume, show where the
 /// data is.
-const LONGHORN: &str = "driver.longhorn.io";
+const LONGHORN_DRIVER: &str = "driver.longhorn.io";
 /// The suffix of the names of Ceph's CSI drivers. Rook uses its namespace as the prefix.
-const CEPH: &str = ".csi.ceph.com";
+const CEPH_DRIVER_SUFFIX: &str = ".csi.ceph.com";
+/// Maximum length of the name of a CSI driver in Kubernetes.
+const DRIVER_NAME_MAX: usize = 63;
 /// CSI drivers that keep no data on the machines: the drivers for NFS, SMB and iSCSI, and for
 /// hypervisors and clouds.
 const EXTERNAL_DRIVERS: [&str; 21] = [
@@ -99,14 +101,14 @@ struct Attributes {
 pub struct Claim {
     /// The PVC, as `namespace/name`.
     pub(super) name: String,
-    pub(super) place: Place,
+    pub(super) location: DataLocation,
     /// Selects the Nodes that can use the volume. `None` means all Nodes.
     pub(super) affinity: Option<NodeSelector>,
 }
 
 /// Where the data of a claim is.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Place {
+pub(super) enum DataLocation {
     /// At this path of a Node.
     Path(String),
     /// In the replicas of this volume of Longhorn.
@@ -126,24 +128,30 @@ impl PersistentVolume {
         let affinity = self.spec.node_affinity.required;
         // A volume that is pinned to named Nodes may have its data there, even if the TalosCluster
         // lists its driver as external.
-        let is_pinned = affinity.as_ref().is_some_and(NodeSelector::is_by_name);
+        let is_pinned = affinity
+            .as_ref()
+            .is_some_and(NodeSelector::selects_only_by_name);
         let is_external = |driver: &String| {
             EXTERNAL_DRIVERS.contains(&driver.as_str())
                 || (external_drivers.contains(driver) && !is_pinned)
         };
-        let place = match (self.spec.directory, self.spec.csi) {
-            (Some(directory), _) => Place::Path(directory.path),
-            (None, Some(csi)) if csi.driver == LONGHORN => Place::Longhorn(csi.volume_handle),
+        let location = match (self.spec.directory, self.spec.csi) {
+            (Some(directory), _) => DataLocation::Path(directory.path),
+            (None, Some(csi)) if csi.driver == LONGHORN_DRIVER => {
+                DataLocation::Longhorn(csi.volume_handle)
+            }
             (None, Some(csi)) if is_external(&csi.driver) => return None,
-            (None, Some(csi)) if csi.driver.ends_with(CEPH) => {
-                Place::Ceph(csi.volume_attributes.cluster)
+            (None, Some(csi)) if csi.driver.ends_with(CEPH_DRIVER_SUFFIX) => {
+                DataLocation::Ceph(csi.volume_attributes.cluster)
             }
             (None, None) if self.spec.network.is_some() => return None,
-            (None, csi) => Place::Unknown(csi.map(|csi| bounded(&csi.driver, 63))),
+            (None, csi) => {
+                DataLocation::Unknown(csi.map(|csi| bounded(&csi.driver, DRIVER_NAME_MAX)))
+            }
         };
         Some(Claim {
             name,
-            place,
+            location,
             affinity,
         })
     }

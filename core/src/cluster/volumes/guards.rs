@@ -13,17 +13,17 @@ use std::collections::HashMap;
 
 /// The default of Longhorn's `node-drain-policy`, which blocks the drain of a Node with the last
 /// replica of a volume.
-const BLOCKS: &str = "block-if-contains-last-replica";
+const BLOCK_LAST_REPLICA: &str = "block-if-contains-last-replica";
 /// The `node-drain-policy` that blocks a drain only while the last replica runs. A drain stops the
 /// replica only if it also evicts the Pod that uses the volume.
-const ALLOWS_STOPPED: &str = "allow-if-replica-is-stopped";
+const ALLOW_STOPPED_REPLICA: &str = "allow-if-replica-is-stopped";
 
 /// What keeps a Node from being drained.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Guard {
     /// The name of the Node.
     pub node: String,
-    /// What is guarded there.
+    /// The object on that Node that a `PodDisruptionBudget` protects.
     pub object: Guarded,
 }
 
@@ -83,17 +83,17 @@ impl Database {
 /// Finds the Longhorn volumes that would block a drain, because all their replicas are on one batch
 /// of Nodes that are drained together.
 ///
-/// A failed replica on another Node is enough to clear a volume, because Longhorn rebuilds that
-/// replica after a reboot. Attached volumes with the data locality `best-effort` are skipped,
+/// A failed replica on another Node is enough for a volume not to block, because Longhorn rebuilds
+/// that replica after a reboot. Attached volumes with the data locality `best-effort` are skipped,
 /// because their replica follows the Pod.
 pub fn last_replicas(inventory: &Inventory, batches: &[Vec<String>]) -> Vec<Guard> {
     let policy = inventory
         .settings
         .iter()
         .find(|setting| setting.metadata.name == "node-drain-policy")
-        .map_or(BLOCKS, |setting| setting.value.as_str());
+        .map_or(BLOCK_LAST_REPLICA, |setting| setting.value.as_str());
     // Each other policy allows the drain, or moves the replica.
-    if !matches!(policy, BLOCKS | ALLOWS_STOPPED) {
+    if !matches!(policy, BLOCK_LAST_REPLICA | ALLOW_STOPPED_REPLICA) {
         return Vec::new();
     }
     let mut replicas_by_volume: HashMap<&String, Vec<&Replica>> = HashMap::new();
@@ -111,15 +111,15 @@ pub fn last_replicas(inventory: &Inventory, batches: &[Vec<String>]) -> Vec<Guar
         .filter(|volume| !volume.follows_its_pod());
     let guards = stationary.filter_map(|volume| {
         let replicas = replicas_by_volume.get(&volume.metadata.name)?;
-        let last = replicas.iter().find(|replica| replica.is_healthy())?;
+        let healthy_replica = replicas.iter().find(|replica| replica.is_healthy())?;
         let is_blocked = |nodes: &Vec<String>| {
             let has_all = replicas
                 .iter()
                 .all(|replica| nodes.contains(&replica.spec.node));
-            has_all && (policy == BLOCKS || volume.is_attached_outside(nodes))
+            has_all && (policy == BLOCK_LAST_REPLICA || volume.is_attached_outside(nodes))
         };
         batches.iter().any(is_blocked).then(|| Guard {
-            node: last.node().to_owned(),
+            node: healthy_replica.node().to_owned(),
             object: Guarded::LastReplica(volume.claim()),
         })
     });

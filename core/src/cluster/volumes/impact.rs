@@ -1,6 +1,9 @@
 //! Works out which PVCs a wipe destroys, moves or leaves with fewer replicas.
+//!
+//! A claim is a PVC, named as `namespace/name`. A confirmation is the list in
+//! `spec.confirmDataLoss`, with which a person accepts the loss of claims.
 
-use super::claims::{Claim, Place};
+use super::claims::{Claim, DataLocation};
 use super::objects::{CephDaemon, LonghornVolume, Replica};
 use super::{Fate, Inventory, Wipe};
 use crate::cluster::nodes::KubernetesNode;
@@ -41,7 +44,7 @@ pub struct Impact {
     /// Whether Longhorn is building a replica for one of the claims that are moved.
     pub is_rebuilding: bool,
     /// Whether any Longhorn replica is destroyed, or leaves the cluster with its machine.
-    pub has_replicas: bool,
+    pub removes_replicas: bool,
 }
 
 impl Impact {
@@ -49,7 +52,7 @@ impl Impact {
     pub fn of(wipe: &Wipe, inventory: &Inventory) -> Self {
         let mut impact = Self::default();
         let without_quorum = impact.add_ceph(wipe, inventory);
-        let is_in_other_ceph = |id: &String| {
+        let is_in_surviving_ceph = |id: &String| {
             let mut daemons = inventory.ceph.iter();
             !without_quorum.contains(id) && daemons.any(|daemon| daemon.metadata.namespace == *id)
         };
@@ -61,20 +64,25 @@ impl Impact {
                 .push(replica);
         }
         for claim in &inventory.claims {
-            let is_at_risk = match &claim.place {
-                Place::Path(path) => {
+            let is_at_risk = match &claim.location {
+                DataLocation::Path(path) => {
                     impact.add_directory(wipe, &inventory.kubernetes_nodes, claim, path);
                     continue;
                 }
-                Place::Longhorn(volume) => !replicas.contains_key(volume.as_str()),
-                Place::Ceph(id) => !without_quorum.is_empty() && !is_in_other_ceph(id),
-                Place::Unknown(driver) => {
-                    let may_be_there =
-                        !holders(wipe, &inventory.kubernetes_nodes, claim).is_empty();
-                    if may_be_there {
+                // Without any replica, nothing shows where the data is. Volumes with replicas are
+                // classified below.
+                DataLocation::Longhorn(volume) => !replicas.contains_key(volume.as_str()),
+                DataLocation::Ceph(id) if is_in_surviving_ceph(id) => false,
+                // The ID is usually, but not always, the namespace of the Ceph cluster. So the
+                // claim may belong to any Ceph cluster that loses its quorum.
+                DataLocation::Ceph(_) => !without_quorum.is_empty(),
+                DataLocation::Unknown(driver) => {
+                    let may_be_on_wiped_node =
+                        !wiped_holders(wipe, &inventory.kubernetes_nodes, claim).is_empty();
+                    if may_be_on_wiped_node {
                         impact.unknown_drivers.extend(driver.clone());
                     }
-                    may_be_there
+                    may_be_on_wiped_node
                 }
             };
             if is_at_risk {
@@ -82,8 +90,13 @@ impl Impact {
             }
         }
         for volume in &inventory.volumes {
-            let own = replicas.get(volume.metadata.name.as_str());
-            impact.add_longhorn(wipe, inventory, volume, own.map_or(&[], Vec::as_slice));
+            let volume_replicas = replicas.get(volume.metadata.name.as_str());
+            impact.add_longhorn(
+                wipe,
+                inventory,
+                volume,
+                volume_replicas.map_or(&[], Vec::as_slice),
+            );
         }
         impact.lost.extend_from_slice(&impact.uncertain);
         for list in [
@@ -104,21 +117,23 @@ impl Impact {
 
     /// Classifies a claim whose data is at `path` on a Node.
     fn add_directory(&mut self, wipe: &Wipe, nodes: &[KubernetesNode], claim: &Claim, path: &str) {
-        let holders = holders(wipe, nodes, claim);
-        if holders.is_empty() {
+        let wiped_holders = wiped_holders(wipe, nodes, claim);
+        if wiped_holders.is_empty() {
             return;
         }
-        let mut users = nodes.iter().filter(|node| claim.can_be_on(node)).peekable();
-        let is_placed = users.peek().is_some() || is_listed(wipe, claim);
-        let is_only_there = is_placed && users.all(|node| wipe.has_node(node.name()));
-        let destroyed = holders
+        let mut eligible_nodes = nodes.iter().filter(|node| claim.can_be_on(node)).peekable();
+        let has_known_node =
+            eligible_nodes.peek().is_some() || affinity_names_wiped_node(wipe, claim);
+        let is_only_on_wiped_nodes =
+            has_known_node && eligible_nodes.all(|node| wipe.has_node(node.name()));
+        let destroyed = wiped_holders
             .iter()
             .filter(|node| wipe.destroys(node, path))
             .count();
         let list = match destroyed {
-            0 if wipe.fate == Fate::Removed && is_only_there => &mut self.stranded,
+            0 if wipe.fate == Fate::Removed && is_only_on_wiped_nodes => &mut self.stranded,
             0 => return,
-            count if count == holders.len() && is_only_there => &mut self.lost,
+            count if count == wiped_holders.len() && is_only_on_wiped_nodes => &mut self.lost,
             _ => &mut self.uncertain,
         };
         list.push(claim.name.clone());
@@ -147,25 +162,25 @@ impl Impact {
         // The replica of a detached volume still looks healthy after its machine was wiped. So a
         // replica counts only if its disk still exists.
         staying.retain(|replica| inventory.nodes.iter().any(|node| node.has_disk_of(replica)));
-        self.has_replicas |= replicas.iter().any(|replica| is_leaving(replica));
+        self.removes_replicas |= replicas.iter().any(|replica| is_leaving(replica));
         if leaving.is_empty() {
             return;
         }
-        let has_place = inventory.nodes.iter().any(|node| {
+        let has_target_node = inventory.nodes.iter().any(|node| {
             let name = &node.metadata.name;
             let is_free =
                 !wipe.has_node(name) && staying.iter().all(|replica| replica.node() != name);
             is_free && volume.fits(node, &inventory.settings)
         });
-        // A rebuild on another Node also shows that the replica can move. `has_place` may be false
-        // meanwhile, because the new replica itself can make its disk count as full.
+        // A rebuild on another Node also shows that the replica can move. `has_target_node` may be
+        // false meanwhile, because the new replica itself can make its disk count as full.
         let is_rebuilding = replicas
             .iter()
             .any(|replica| replica.is_rebuilding() && !wipe.has_node(replica.node()));
         let is_evictable =
             |replica: &&Replica| inventory.nodes.iter().any(|node| node.can_evict(replica));
         let can_move = wipe.fate != Fate::Abrupt && !is_faulted && leaving.iter().all(is_evictable);
-        let moves = can_move && (has_place || is_rebuilding);
+        let moves = can_move && (has_target_node || is_rebuilding);
         if !moves && staying.is_empty() {
             self.last_replicas.push(volume.claim());
         }
@@ -204,7 +219,8 @@ impl Impact {
                 |other: &&CephDaemon| other.is_monitor() && other.metadata.namespace == *namespace;
             let monitors = || inventory.ceph.iter().filter(is_peer);
             let survivors = monitors().filter(survives).count();
-            if !daemon.is_monitor() || survivors * 2 > monitors().count() {
+            let keeps_quorum = survivors * 2 > monitors().count();
+            if !daemon.is_monitor() || keeps_quorum {
                 continue;
             }
             without_quorum.insert(namespace.clone());
@@ -218,15 +234,15 @@ impl Impact {
         without_quorum
     }
 
-    /// Returns the impact of a restore, from the newest snapshot that has a record of it.
+    /// Returns the impact of a restore, from the newest snapshot that has `lostInRestore`.
     /// `snapshots` must be sorted newest first.
-    pub fn as_recorded(snapshots: &[Snapshot]) -> Option<Self> {
-        let record = snapshots
+    pub fn from_snapshots(snapshots: &[Snapshot]) -> Option<Self> {
+        let recorded_losses = snapshots
             .iter()
             .find_map(|snapshot| snapshot.lost_in_restore.as_ref())?;
         // Skips entries that name no claim, such as "and 3 more".
-        let claims = record.iter().filter(|entry| entry.contains('/'));
-        // The record does not say which losses are certain.
+        let claims = recorded_losses.iter().filter(|entry| entry.contains('/'));
+        // `lostInRestore` does not say which losses are certain.
         Some(Self {
             lost: claims.clone().cloned().collect(),
             uncertain: claims.cloned().collect(),
@@ -243,29 +259,27 @@ impl Impact {
     }
 
     /// Returns the part of [`Self::confirmation`] that is not certain.
-    pub fn doubts(&self) -> Vec<String> {
+    pub fn uncertain_losses(&self) -> Vec<String> {
         if self.lost.len() > CLAIMS_MAX && !self.uncertain.is_empty() {
             return vec![ALL.to_owned()];
         }
         self.uncertain.clone()
     }
 
-    /// Returns the lost claims for the record of a snapshot, which must stay small. A long list is
-    /// cut, and ends with an entry such as "and 3 more".
-    pub fn for_record(&self) -> Vec<String> {
+    /// Returns the lost claims for `lostInRestore` of a snapshot, which must stay small. A long
+    /// list is cut, and ends with an entry such as "and 3 more".
+    pub fn lost_for_snapshot(&self) -> Vec<String> {
+        const NAMES_MAX: usize = 100;
         const BYTES_MAX: usize = 6 << 10;
         let mut bytes = 0;
-        let fits = |name: &&String| {
+        let mut names = Vec::new();
+        for name in self.lost.iter().take(NAMES_MAX) {
             bytes += name.len();
-            bytes <= BYTES_MAX
-        };
-        let mut names: Vec<_> = self
-            .lost
-            .iter()
-            .take(100)
-            .take_while(fits)
-            .cloned()
-            .collect();
+            if bytes > BYTES_MAX {
+                break;
+            }
+            names.push(name.clone());
+        }
         let rest = self.lost.len() - names.len();
         if rest > 0 {
             names.push(format!("and {rest} more"));
@@ -312,14 +326,15 @@ impl Impact {
 
 /// Returns the wiped Nodes that may hold the data of a claim. If a Node no longer exists, its
 /// labels are unknown, so the affinity can be compared only with its name.
-fn holders<'a>(wipe: &'a Wipe, nodes: &[KubernetesNode], claim: &Claim) -> Vec<&'a str> {
+fn wiped_holders<'a>(wipe: &'a Wipe, nodes: &[KubernetesNode], claim: &Claim) -> Vec<&'a str> {
     // A deleted Node may have matched, unless the affinity clearly points elsewhere: it lists
     // other Nodes by name, or matches exactly one existing Node.
     let may_have_matched = || {
         let is_elsewhere = claim.affinity.as_ref().is_some_and(|selector| {
-            selector.is_by_name() || nodes.iter().filter(|node| selector.matches(node)).count() == 1
+            selector.selects_only_by_name()
+                || nodes.iter().filter(|node| selector.matches(node)).count() == 1
         });
-        is_listed(wipe, claim) || !is_elsewhere
+        affinity_names_wiped_node(wipe, claim) || !is_elsewhere
     };
     let may_hold = |name: &&str| {
         let node = nodes.iter().find(|node| node.name() == *name);
@@ -333,9 +348,9 @@ fn holders<'a>(wipe: &'a Wipe, nodes: &[KubernetesNode], claim: &Claim) -> Vec<&
 }
 
 /// Whether the affinity of a claim has the name of a wiped Node.
-fn is_listed(wipe: &Wipe, claim: &Claim) -> bool {
+fn affinity_names_wiped_node(wipe: &Wipe, claim: &Claim) -> bool {
     let selector = claim.affinity.as_ref();
-    selector.is_some_and(|selector| selector.lists(|name| wipe.has_node(name)))
+    selector.is_some_and(|selector| selector.lists_value(|name| wipe.has_node(name)))
 }
 
 /// Splits the `lost` claims into those that are certainly lost and those that may be lost, in this
@@ -349,10 +364,10 @@ pub fn by_certainty(lost: &[String], uncertain: &[String]) -> (Vec<String>, Vec<
 
 /// Returns the claims that are lost, but not confirmed.
 pub fn unconfirmed(lost: &[String], confirmed: &[String]) -> Vec<String> {
-    let is_unconfirmed = |claim: &&String| {
-        !confirmed
-            .iter()
-            .any(|entry| entry == ALL || entry == *claim)
-    };
-    lost.iter().filter(is_unconfirmed).cloned().collect()
+    let is_confirmed =
+        |claim: &String| confirmed.iter().any(|entry| entry == ALL || entry == claim);
+    lost.iter()
+        .filter(|claim| !is_confirmed(claim))
+        .cloned()
+        .collect()
 }

@@ -85,7 +85,7 @@ impl Wipe {
 
     /// Returns the full name of the wiped Node that `name` refers to. `name` may lack the domain,
     /// as the label `kubernetes.io/hostname` can.
-    fn node(&self, name: &str) -> Option<&String> {
+    fn full_node_name(&self, name: &str) -> Option<&String> {
         self.nodes.iter().find(|node| {
             let rest = node.strip_prefix(name);
             rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
@@ -94,12 +94,12 @@ impl Wipe {
 
     /// Whether a Node is wiped.
     pub fn has_node(&self, name: &str) -> bool {
-        self.node(name).is_some()
+        self.full_node_name(name).is_some()
     }
 
     /// Whether the data at a path of a Node is destroyed.
     fn destroys(&self, node: &str, path: &str) -> bool {
-        let Some(node) = self.node(node) else {
+        let Some(node) = self.full_node_name(node) else {
             return false;
         };
         let is_kept = match path.strip_prefix(USER_VOLUMES) {

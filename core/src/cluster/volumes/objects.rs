@@ -6,9 +6,12 @@ use ichor_crds::text::bounded;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 
+/// Maximum length of `namespace/name`: 63 characters, a slash, and 253 characters.
+const QUALIFIED_NAME_MAX: usize = 317;
+
 /// Returns `namespace/name`, as used in messages and in `spec.confirmDataLoss`.
 pub fn qualified(namespace: &str, name: &str) -> String {
-    bounded(&format!("{namespace}/{name}"), 317)
+    bounded(&format!("{namespace}/{name}"), QUALIFIED_NAME_MAX)
 }
 
 /// The metadata of an object, or a reference to one.
@@ -129,7 +132,7 @@ impl LonghornVolume {
     /// Whether a disk has room for a replica of this volume. Like Longhorn's scheduler, this checks
     /// the minimum of free space and the limit on over-provisioning.
     fn has_room(&self, disk: &NodeSpec, status: &NodeStatus, settings: &[Setting]) -> bool {
-        let percent = |name: &str, default: i128| {
+        let percent_setting = |name: &str, default: i128| {
             settings
                 .iter()
                 .find(|setting| setting.metadata.name == name)
@@ -137,12 +140,16 @@ impl LonghornVolume {
                 .map_or(default, i128::from)
         };
         let maximum = i128::from(status.storage_maximum);
-        let left = i128::from(status.storage_available) - i128::from(self.status.actual_size);
+        let free_after_copy =
+            i128::from(status.storage_available) - i128::from(self.status.actual_size);
         let size = self.spec.size.parse::<u64>().unwrap_or_default();
-        let promised = i128::from(size) + i128::from(status.storage_scheduled);
+        let scheduled_after_copy = i128::from(size) + i128::from(status.storage_scheduled);
         let usable = maximum - i128::from(disk.storage_reserved);
-        left * 100 > maximum * percent("storage-minimal-available-percentage", 25)
-            && promised * 100 <= usable * percent("storage-over-provisioning-percentage", 100)
+        // 25 and 100 apply if the cluster has no valid Setting of that name.
+        free_after_copy * 100
+            > maximum * percent_setting("storage-minimal-available-percentage", 25)
+            && scheduled_after_copy * 100
+                <= usable * percent_setting("storage-over-provisioning-percentage", 100)
     }
 
     /// Whether Longhorn could build a replica of this volume on `node`.

@@ -317,7 +317,7 @@ fn many_claims_fit_into_a_spec_and_a_record() {
     };
     assert!(unconfirmed(&impact.lost, &impact.confirmation()).is_empty());
     assert_eq!(unconfirmed(&impact.lost, &impact.lost[1..3]).len(), 9_998);
-    let record = impact.for_record();
+    let record = impact.lost_for_snapshot();
     assert!(json!(record).to_string().len() < 8 << 10);
     assert_eq!(record.last().map(String::as_str), Some("and 9971 more"));
 }
