@@ -10,9 +10,9 @@ const FILE_FIELDS: [&str; 3] = ["patch", "schematic", "values"];
 /// they have more than 4,096 characters in total.
 const VALUE_MAX: usize = 1024;
 
-/// Returns one instruction for each field under `path` that differs between `old` and `new`. `show`
-/// is the command that prints the stored object, for values that cannot be shown.
-pub fn describe(path: &str, old: &Value, new: &Value, show: &str) -> Vec<String> {
+/// Returns one instruction for each field under `path` that differs between `old` and `new`.
+/// `show_command` is the command that prints the stored object, for values that cannot be shown.
+pub fn describe(path: &str, old: &Value, new: &Value, show_command: &str) -> Vec<String> {
     if old == new {
         return Vec::new();
     }
@@ -25,17 +25,24 @@ pub fn describe(path: &str, old: &Value, new: &Value, show: &str) -> Vec<String>
             .collect();
         return names
             .into_iter()
-            .flat_map(|name| describe(&format!("{path}.{name}"), &old[name], &new[name], show))
+            .flat_map(|name| {
+                describe(
+                    &format!("{path}.{name}"),
+                    &old[name],
+                    &new[name],
+                    show_command,
+                )
+            })
             .collect();
     }
     let text = new.to_string();
+    let is_file = path.split('.').any(|name| FILE_FIELDS.contains(&name));
     let line = if new.is_null() {
         format!("in Git, remove {path}")
-    } else if path.split('.').any(|name| FILE_FIELDS.contains(&name))
-        || text.len() > VALUE_MAX
-        || !text.is_ascii()
-    {
-        format!("in Git, set {path} to its new value. Once it is stored, this prints it: {show}")
+    } else if is_file || text.len() > VALUE_MAX || !text.is_ascii() {
+        format!(
+            "in Git, set {path} to its new value. Once it is stored, this prints it: {show_command}"
+        )
     } else {
         format!("in Git, set {path}: {text}")
     };

@@ -17,7 +17,7 @@ use serde_json::{Map, Value};
 const KUBECTL: &str = "kubectl";
 
 /// Whether Ichor gives up the fields that this manager applies.
-pub fn takes_over(manager: &str) -> bool {
+pub fn yields_to(manager: &str) -> bool {
     manager == KUBECTL || Tool::of_manager(manager).is_some()
 }
 
@@ -27,10 +27,11 @@ pub fn hand_over(entries: &mut Vec<Value>) -> bool {
     let before = entries.clone();
     let applied = before
         .iter()
-        .filter(|entry| entry["operation"] == "Apply" && takes_over(manager(entry)));
+        .filter(|entry| entry["operation"] == "Apply" && yields_to(manager(entry)));
     for tool in applied {
+        // Keep the entries of other managers, and those of Ichor that still claim a field.
         entries.retain_mut(|entry| {
-            !is_own(entry) || subtract(&mut entry["fieldsV1"], &tool["fieldsV1"])
+            !belongs_to_ichor(entry) || subtract(&mut entry["fieldsV1"], &tool["fieldsV1"])
         });
     }
     *entries != before
@@ -48,9 +49,10 @@ fn subtract(own: &mut Value, other: &Value) -> bool {
     !claims.is_empty()
 }
 
-/// Returns the JSON pointers of the spec fields and labels that only Ichor's programs own. Items of
-/// a list come last first, so that removing them in this order does not shift an index.
-pub fn outside_git(object: &Value) -> Vec<String> {
+/// Returns the JSON pointers of the spec fields and labels that only Ichor's programs own. The
+/// items of a list are in descending order, so that removing them in this order does not shift an
+/// index.
+pub fn ichor_only_fields(object: &Value) -> Vec<String> {
     let entries = object["metadata"]["managedFields"]
         .as_array()
         .into_iter()
@@ -61,14 +63,14 @@ pub fn outside_git(object: &Value) -> Vec<String> {
         .unwrap_or_default();
     let claims: Vec<_> = entries
         .map(|entry| Claim {
-            is_own: is_own(entry),
+            belongs_to_ichor: belongs_to_ichor(entry),
             tree: &entry["fieldsV1"],
         })
         .collect();
     let mut found = Vec::new();
-    collect_own_paths(object, &applied, "", &claims, &mut found);
-    // Two fields are never overrides: admission keeps `spec.identity` of a machine as it is, and
-    // the file of a patch always has `spec.patch`.
+    collect_ichor_only_paths(object, &applied, "", &claims, &mut found);
+    // Two fields are left out, because they never override Git: admission keeps `spec.identity` of
+    // a machine as it is, and the file of a patch always has `spec.patch`.
     found.retain(|path| {
         (path.starts_with("/spec/") || path.starts_with("/metadata/labels"))
             && !path.starts_with("/spec/identity")
@@ -93,7 +95,7 @@ fn applied_by_client(object: &Value, entry: &Value) -> Option<Value> {
 /// The claim of one field manager on a value.
 struct Claim<'a> {
     /// Whether the manager is one of Ichor's programs.
-    is_own: bool,
+    belongs_to_ichor: bool,
     /// The part of the manager's `fieldsV1` that describes the value.
     tree: &'a Value,
 }
@@ -102,7 +104,7 @@ struct Claim<'a> {
 ///
 /// `path` is the pointer of `value`, and `claims` are the claims on it. `applied` is the value at
 /// the same path in the result of [`applied_by_client`].
-fn collect_own_paths(
+fn collect_ichor_only_paths(
     value: &Value,
     applied: &Value,
     path: &str,
@@ -111,10 +113,10 @@ fn collect_own_paths(
 ) {
     // Client-side apply merges maps, and replaces whole lists.
     let is_replaced = !applied.is_null() && !applied.is_object();
-    if is_replaced || !claims.iter().any(|claim| claim.is_own) {
+    if is_replaced || !claims.iter().any(|claim| claim.belongs_to_ichor) {
         return;
     }
-    if applied.is_null() && claims.iter().all(|claim| claim.is_own) {
+    if applied.is_null() && claims.iter().all(|claim| claim.belongs_to_ichor) {
         found.push(path.to_owned());
         return;
     }
@@ -128,13 +130,13 @@ fn collect_own_paths(
                     .iter()
                     .find(|(key, _)| is_key_of_child(key))?;
                 Some(Claim {
-                    is_own: claim.is_own,
+                    belongs_to_ichor: claim.belongs_to_ichor,
                     tree,
                 })
             })
             .collect();
         let child_path = format!("{path}/{}", name.replace('~', "~0").replace('/', "~1"));
-        collect_own_paths(child, &applied[name], &child_path, &child_claims, found);
+        collect_ichor_only_paths(child, &applied[name], &child_path, &child_claims, found);
     };
     for (name, field) in value.as_object().into_iter().flatten() {
         visit(name, field, &|key| key.strip_prefix("f:") == Some(name));
@@ -168,6 +170,6 @@ fn manager(entry: &Value) -> &str {
 
 /// Whether an entry is from one of Ichor's programs, and is not for a subresource such as the
 /// status.
-fn is_own(entry: &Value) -> bool {
+fn belongs_to_ichor(entry: &Value) -> bool {
     is_ichor(manager(entry)) && entry["subresource"].is_null()
 }

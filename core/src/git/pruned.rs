@@ -27,7 +27,7 @@ pub struct Count {
 }
 
 impl Count {
-    fn of(self, scope: Scope) -> usize {
+    fn in_scope(self, scope: Scope) -> usize {
         match scope {
             Scope::Git => self.from_git,
             Scope::Applied => self.applied,
@@ -51,7 +51,7 @@ pub enum Scope {
 impl Scope {
     /// Returns the scope that the status of a cluster records.
     pub fn of(cluster: &TalosCluster) -> Self {
-        record(cluster).map_or(Self::All, Self::of_record)
+        pruned_condition(cluster).map_or(Self::All, Self::of_condition)
     }
 
     /// Returns the message which says that the objects of this scope are gone.
@@ -65,8 +65,8 @@ impl Scope {
         }
     }
 
-    fn of_record(record: &Condition) -> Self {
-        match record.reason.as_str() {
+    fn of_condition(pruned: &Condition) -> Self {
+        match pruned.reason.as_str() {
             reason::OWNED_BY_GIT | reason::PRUNED => Self::Git,
             reason::DECLARED_IN_FILES | reason::FILES_DELETED => Self::Applied,
             _ => Self::All,
@@ -110,9 +110,9 @@ impl Scope {
 /// Whether the objects of a cluster may still be changing [whole-commits].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Edits {
-    /// The last edit was within the quiet time, so more edits may follow.
+    /// The last edit was so recent that more edits of the same commit may follow.
     Ongoing,
-    /// No object has changed for the quiet time.
+    /// No object has changed for a while (the quiet time of [`super::quiet`]).
     Stopped,
 }
 
@@ -131,23 +131,23 @@ pub enum Folder {
 impl Folder {
     /// Compares the condition `Pruned` of a cluster with the current `count` of its objects.
     pub fn of(cluster: &TalosCluster, count: Count) -> Self {
-        let Some(record) = record(cluster) else {
+        let Some(pruned) = pruned_condition(cluster) else {
             return Self::Intact;
         };
-        if count.of(Scope::of(cluster)) > 0 {
+        if count.in_scope(Scope::of(cluster)) > 0 {
             return Self::Intact;
         }
         // The acceptance contains the time of the loss, so that it does not cover a later loss.
-        let consent = Acceptance::new(
+        let acceptance = Acceptance::new(
             Acceptance::PRUNED,
-            record.last_transition_time.0.to_string(),
+            pruned.last_transition_time.0.to_string(),
         );
-        if record.status != "True" {
+        if pruned.status != "True" {
             Self::Unreported
-        } else if cluster.spec.accept.contains(&consent) {
+        } else if cluster.spec.accept.contains(&acceptance) {
             Self::Intact
         } else {
-            Self::Pruned(consent)
+            Self::Pruned(acceptance)
         }
     }
 }
@@ -167,8 +167,8 @@ pub fn is_new_and_failed(patch: &TalosConfigPatch) -> bool {
 /// Sets or removes the condition `Pruned`.
 ///
 /// The objects of a folder are deleted one by one, so the condition stays while a single object is
-/// left. Without Flux or Argo CD, it stays only until the edits stop: a person who deletes the last
-/// patch some time later means to delete just that patch.
+/// left. Without Flux or Argo CD, the condition stays only until the edits stop: a person who
+/// deletes the last patch some time later means to delete just that patch.
 pub fn report(
     status: &mut TalosClusterStatus,
     cluster: &TalosCluster,
@@ -202,17 +202,27 @@ pub fn report(
 
 /// Returns the scope whose loss would count as pruning; `None` if the cluster has too few objects.
 fn scope_to_watch(cluster: &TalosCluster, count: Count, edits: Edits) -> Option<Scope> {
-    let recorded = record(cluster).map(Scope::of_record);
-    let is_edited = edits == Edits::Ongoing;
-    if count.from_git >= 2 || (count.from_git == 1 && recorded == Some(Scope::Git)) {
+    let recorded = pruned_condition(cluster).map(Scope::of_condition);
+    let are_edits_ongoing = edits == Edits::Ongoing;
+
+    // A scope is watched from two objects on. If all of them are new patches that have failed,
+    // their deletion is a revert, and no loss.
+    let has_git_folder = count.from_git >= 2;
+    let has_applied_folder = count.applied >= 2 && count.applied_and_failed < count.applied;
+    let has_any_folder = count.all >= 2 && count.failed < count.all;
+
+    // A single object may be the rest of a folder that is being deleted, so a watched scope stays
+    // watched. Outside Git, that lasts only until the edits stop.
+    let is_last_from_git = count.from_git == 1 && recorded == Some(Scope::Git);
+    let is_last_applied =
+        count.applied == 1 && are_edits_ongoing && recorded == Some(Scope::Applied);
+    let is_last_of_all = count.all == 1 && are_edits_ongoing && recorded.is_some();
+
+    if has_git_folder || is_last_from_git {
         Some(Scope::Git)
-    } else if (count.applied >= 2 && count.applied_and_failed < count.applied)
-        || (count.applied == 1 && is_edited && recorded == Some(Scope::Applied))
-    {
+    } else if has_applied_folder || is_last_applied {
         Some(Scope::Applied)
-    } else if (count.all >= 2 && count.failed < count.all)
-        || (count.all == 1 && is_edited && recorded.is_some())
-    {
+    } else if has_any_folder || is_last_of_all {
         Some(Scope::All)
     } else {
         None
@@ -221,16 +231,16 @@ fn scope_to_watch(cluster: &TalosCluster, count: Count, edits: Edits) -> Option<
 
 /// Whether the condition `Pruned` is kept only because edits are ongoing. The cluster must then be
 /// reconciled again when they stop.
-pub fn ends_with_edits(status: &TalosClusterStatus, count: Count) -> bool {
+pub fn expires_when_edits_stop(status: &TalosClusterStatus, count: Count) -> bool {
     status
         .conditions
         .iter()
         .find(|condition| condition.type_ == PRUNED)
-        .map(Scope::of_record)
-        .is_some_and(|scope| scope != Scope::Git && count.of(scope) == 1)
+        .map(Scope::of_condition)
+        .is_some_and(|scope| scope != Scope::Git && count.in_scope(scope) == 1)
 }
 
 /// Returns the stored condition `Pruned`.
-fn record(cluster: &TalosCluster) -> Option<&Condition> {
+fn pruned_condition(cluster: &TalosCluster) -> Option<&Condition> {
     cluster.condition(PRUNED)
 }

@@ -1,7 +1,7 @@
 //! Decides when all objects of a commit have arrived [whole-commits].
 //!
 //! Nothing marks the end of a commit, so a change waits until no object of its cluster has been
-//! edited for the quiet time.
+//! edited for a certain time, the quiet time.
 
 use ichor_crds::conditions::{WAITING, machine::CHANGE_PENDING};
 use ichor_crds::{TalosCluster, TalosClusterStatus, condition};
@@ -10,26 +10,26 @@ use std::time::{Duration, Instant};
 
 /// Maximum time by which continuous edits delay a change.
 const DELAY_MAX: Duration = Duration::from_mins(5);
-/// Time after [`DELAY_MAX`] during which further edits delay nothing. It is longer than a visit to
-/// a dead machine takes, so that every machine gets a turn.
-const OPEN_TIME: Duration = Duration::from_mins(2);
+/// Time after [`DELAY_MAX`] during which further edits delay nothing. It is longer than the
+/// reconciliation of an unreachable machine takes, so that every machine is reconciled meanwhile.
+const NO_DELAY_TIME: Duration = Duration::from_mins(2);
 
 /// A series of edits to the objects of one cluster, each within the quiet time of the previous
 /// edit.
 #[derive(Clone, Copy, Debug)]
-pub struct Burst {
+pub struct EditSeries {
     first: Instant,
     last: Instant,
 }
 
-impl Burst {
-    /// Adds an edit at `now` to the `earlier` burst, or starts a new burst if that has ended.
+impl EditSeries {
+    /// Adds an edit at `now` to the `earlier` series, or starts a new series if that has ended.
     pub fn after_edit(earlier: Option<Self>, now: Instant, quiet: Duration) -> Self {
-        let continued = earlier.filter(|burst| {
-            now < burst.last + quiet && now < burst.first + DELAY_MAX.max(quiet) + OPEN_TIME
+        let continued = earlier.filter(|series| {
+            now < series.last + quiet && now < series.first + DELAY_MAX.max(quiet) + NO_DELAY_TIME
         });
         Self {
-            first: continued.map_or(now, |burst| burst.first),
+            first: continued.map_or(now, |series| series.first),
             last: now,
         }
     }
@@ -38,8 +38,8 @@ impl Burst {
     /// on.
     ///
     /// `read_at` is when the decision began to read the objects. If that was before the end of the
-    /// burst, it may have seen half of a commit. It must then read again even if the burst has
-    /// ended since, and the result is zero.
+    /// series, the decision may have seen half of a commit. So the objects must be read again even
+    /// if the series has ended since. In that case, the wait is zero.
     pub fn wait(self, read_at: Instant, now: Instant, quiet: Duration) -> Option<Duration> {
         let end = (self.last + quiet).min(self.first + DELAY_MAX.max(quiet));
         (read_at < end && !quiet.is_zero()).then(|| end.saturating_duration_since(now))

@@ -46,7 +46,7 @@ pub fn needs_record(operation: &TalosOperation) -> bool {
 
 /// Whether the Lease has a request with this name, and with the kind and cluster of this spec.
 pub fn is_recorded(lease: &Lease, name: &str, spec: &TalosOperationSpec) -> bool {
-    let wanted = identity(name, spec);
+    let wanted = request_key(name, spec);
     entries(lease).any(|(_, request)| request == wanted)
 }
 
@@ -61,7 +61,7 @@ pub fn record<'a>(
     for operation in operations {
         if needs_record(operation) {
             let created = operation.creation_timestamp().map(|time| time.0);
-            let request = identity(&operation.name_any(), &operation.spec);
+            let request = request_key(&operation.name_any(), &operation.spec);
             created_at.insert(request, created.unwrap_or_default().to_string());
         }
     }
@@ -74,7 +74,7 @@ pub fn record<'a>(
         .collect();
     lines.sort();
     let new = lines[lines.len().saturating_sub(REQUESTS_MAX)..].join("\n");
-    if new == text(lease) {
+    if new == requests_annotation(lease) {
         return false;
     }
     lease.metadata.name = Some(LEASE.to_owned());
@@ -83,18 +83,20 @@ pub fn record<'a>(
 }
 
 /// Returns `KIND CLUSTER NAME`, which identifies a request in the Lease.
-fn identity(name: &str, spec: &TalosOperationSpec) -> String {
+fn request_key(name: &str, spec: &TalosOperationSpec) -> String {
     let serialized = json!(spec.kind);
     let kind = serialized.as_str().unwrap_or_default();
     format!("{kind} {} {name}", spec.cluster_ref.name)
 }
 
-/// Returns the time of creation and the identity of each request.
+/// Returns the time of creation and the [`request_key`] of each request.
 fn entries(lease: &Lease) -> impl Iterator<Item = (&str, &str)> {
-    text(lease).lines().filter_map(|line| line.split_once(' '))
+    requests_annotation(lease)
+        .lines()
+        .filter_map(|line| line.split_once(' '))
 }
 
-fn text(lease: &Lease) -> &str {
+fn requests_annotation(lease: &Lease) -> &str {
     lease.annotations().get(REQUESTS).map_or("", String::as_str)
 }
 
@@ -119,6 +121,7 @@ mod tests {
         let (_, warning) = POLICY
             .split_once("name: ichor-repeat-warning")
             .expect("the policy");
+        // Columns: the field manager, the kind of operation, and whether the request is recorded.
         for (manager, kind, want) in [
             ("kustomize-controller", "reset", true),
             ("kustomize-controller", "remove", true),

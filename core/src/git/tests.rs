@@ -1,5 +1,5 @@
 use super::pruned::{Count, Edits, Folder};
-use super::quiet::Burst;
+use super::quiet::EditSeries;
 use super::*;
 use crate::common::applied::LAST_APPLIED;
 use crate::overview::operation::State;
@@ -28,7 +28,7 @@ fn a_change_waits_for_the_end_of_the_edits() {
     ] {
         let mut burst = None;
         for second in edits {
-            burst = Some(Burst::after_edit(burst, at(*second), quiet));
+            burst = Some(EditSeries::after_edit(burst, at(*second), quiet));
         }
         let wait = burst.expect("an edit").wait(at(read), at(now), quiet);
         assert_eq!(wait.map(|time| time.as_secs()), want, "{what}");
@@ -138,7 +138,7 @@ fn without_a_tool_only_the_loss_of_all_objects_at_once_is_held() {
             };
             pruned::report(&mut status, &cluster, count, edits, Timestamp::UNIX_EPOCH);
             assert_eq!(
-                pruned::ends_with_edits(&status, count),
+                pruned::expires_when_edits_stop(&status, count),
                 all == 1 && !status.conditions.is_empty(),
                 "{what}"
             );
@@ -182,7 +182,7 @@ fn patches_of_commands_do_not_hide_the_loss_of_the_applied_ones() {
             };
             let mut status = cluster.status.clone().unwrap_or_default();
             pruned::report(&mut status, &cluster, count, edits, Timestamp::UNIX_EPOCH);
-            let ends = pruned::ends_with_edits(&status, count);
+            let ends = pruned::expires_when_edits_stop(&status, count);
             cluster.status = Some(status);
             let is_last = applied == 1 && pruned::Scope::of(&cluster) == pruned::Scope::Applied;
             assert!(ends || !is_last, "{what}");
@@ -335,7 +335,7 @@ fn fields_outside_git_are_listed_from_the_last_item_to_the_first() {
         "spec": {"default": 1, "drain": {"force": true}, "names": ["a", "b", "c"], "volumes": [{"name": "y"}, {"name": "x"}]},
     });
     assert_eq!(
-        fields::outside_git(&object),
+        fields::ichor_only_fields(&object),
         [
             "/spec/drain",
             "/spec/names/2",
@@ -360,7 +360,11 @@ fn fields_that_a_tool_applies_on_the_client_side_are_in_git() {
         let text = json!({"spec": file}).to_string();
         let entries = json!([entry("ichor-cli", "Update", &own), {"manager": manager, "operation": "Update", "fieldsV1": claims}]);
         let object = json!({"metadata": {"annotations": {LAST_APPLIED: text}, "managedFields": entries}, "spec": spec});
-        assert_eq!(fields::outside_git(&object).join(" "), want, "{manager}");
+        assert_eq!(
+            fields::ichor_only_fields(&object).join(" "),
+            want,
+            "{manager}"
+        );
     }
 }
 
