@@ -6,7 +6,7 @@ use ichor_crds::{NodeAddress, TalosMachine, TalosMachineStatus};
 /// Returns all addresses of a machine: `spec.endpoint`, the static addresses in `spec.network`, and
 /// the address that Ichor dials.
 pub fn addresses(machine: &TalosMachine) -> impl Iterator<Item = NodeAddress> {
-    declared(machine).chain(found_at(machine))
+    declared(machine).chain(dialed_address(machine))
 }
 
 /// Returns the host of a URL, unless that is an IP address.
@@ -47,7 +47,7 @@ pub(crate) fn declared(machine: &TalosMachine) -> impl Iterator<Item = NodeAddre
 }
 
 /// Returns the address that Ichor dials.
-pub(crate) fn found_at(machine: &TalosMachine) -> Option<NodeAddress> {
+pub(crate) fn dialed_address(machine: &TalosMachine) -> Option<NodeAddress> {
     machine.dial_endpoint()?.parse().ok()
 }
 

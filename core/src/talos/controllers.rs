@@ -12,7 +12,7 @@ use k8s_openapi::jiff::{SignedDuration, Timestamp};
 
 /// The time that a new configuration needs to reach the inputs of every controller. A run that
 /// starts earlier may still fail because of the old configuration.
-const PROPAGATION: SignedDuration = SignedDuration::from_secs(1);
+const PROPAGATION_TIME: SignedDuration = SignedDuration::from_secs(1);
 
 /// The controller that writes the files of the kubelet to `/etc/kubernetes`.
 pub(crate) const KUBELET_SERVICE: &str = "k8s.KubeletServiceController";
@@ -151,7 +151,7 @@ impl NextBoot {
     /// Whether a controller fails only because the current boot is stuck, for example at a user
     /// file. On Talos 1.10 to 1.13, `/etc/kubernetes` is read-only until `cri` starts (`Volumes` in
     /// Talos's `services/cri.go`).
-    pub(crate) fn is_stuck_before(&self, controller: &Failed) -> bool {
+    pub(crate) fn is_failure_due_to_stuck_boot(&self, controller: &Failed) -> bool {
         self.lacks_cri && controller.name == KUBELET_SERVICE
     }
 }
@@ -210,6 +210,7 @@ pub fn has_restart(events: &[Event]) -> bool {
 /// outcome is not known yet, and they would hide the failure before them.
 pub fn add_failures(events: &mut Vec<Event>, later: &[Event]) {
     let last = events.last().copied();
+    // `later` repeats the known events. The new events are those after the last known event.
     let new = later.iter().rev().take_while(|event| Some(**event) != last);
     let failures: Vec<Event> = new.filter(|event| event.is_failure).copied().collect();
     events.extend(failures.into_iter().rev());
@@ -225,8 +226,9 @@ pub fn has_failure(events: &[Event]) -> bool {
 pub fn failed(events: &[Event], configured_at: Timestamp) -> Vec<Failed> {
     // Compare whole milliseconds, as the log does. Otherwise, a failure within the same millisecond
     // as the configuration would seem to precede it.
-    let is_before = |event: &&Event| event.at.as_millisecond() < configured_at.as_millisecond();
-    let judge = |(name, purpose)| {
+    let precedes_configuration =
+        |event: &&Event| event.at.as_millisecond() < configured_at.as_millisecond();
+    let failure_of = |(name, purpose)| {
         let history = || newest_first(events, name);
         if !history().next()?.is_failure {
             return None;
@@ -235,16 +237,16 @@ pub fn failed(events: &[Event], configured_at: Timestamp) -> Vec<Failed> {
         // Stop at the first event after the configuration, instead of filtering by time. A change
         // of the time servers may set the clock back, so later events can have earlier times.
         let oldest_first = events.iter().filter(|event| event.controller == name);
-        let last_before = oldest_first.take_while(is_before).last();
+        let last_before_configuration = oldest_first.take_while(precedes_configuration).last();
         Some(Failed {
             name,
             purpose,
             is_current: last_start
-                .is_some_and(|start| start.at.duration_since(configured_at) >= PROPAGATION),
-            is_older: last_before.is_some_and(|event| event.is_failure),
+                .is_some_and(|start| start.at.duration_since(configured_at) >= PROPAGATION_TIME),
+            is_older: last_before_configuration.is_some_and(|event| event.is_failure),
         })
     };
-    known().filter_map(judge).collect()
+    known().filter_map(failure_of).collect()
 }
 
 fn newest_first<'a>(events: &'a [Event], name: &'a str) -> impl Iterator<Item = &'a Event> {
@@ -266,6 +268,7 @@ impl Failed {
         let Purpose::Start(part) = self.purpose else {
             return false;
         };
+        // A difference without a current value only adds a setting.
         let mut edits = differences.iter().filter(|edit| edit.current.is_some());
         edits.any(|edit| {
             let path = edit.path.trim_start_matches("document ");

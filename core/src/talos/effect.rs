@@ -1,5 +1,6 @@
 //! Judges what has become of a machine since a call to it was recorded [verify-the-effect].
 //!
+//! Ichor records a call, such as a reboot or a reset, in a status before it sends the call.
 //! Talos's response to the call proves nothing: an accepted reset may wipe nothing, and a shutdown
 //! that fails becomes a reboot.
 

@@ -216,13 +216,20 @@ impl Health {
         format!("{text} (unmet in Talos: {})", self.unmet.join("; "))
     }
 
-    /// Adds what Kubernetes reports about the Node. `own_boot` is the boot ID from Talos, `boot` is
-    /// the boot ID in the Node, and `not_ready` is the reason why the Node is not ready.
+    /// Adds what Kubernetes reports about the Node. `talos_boot_id` is the boot ID from Talos,
+    /// `node_boot_id` is the boot ID in the Node, and `not_ready` is why the Node is not ready.
     ///
-    /// Talos does not compare boot IDs. After a short power failure, it may take the ready Node of
-    /// the previous boot for the current one.
-    pub fn add_node(&mut self, own_boot: Option<&str>, boot: &str, not_ready: Option<String>) {
-        if own_boot.is_some_and(|own| !boot.is_empty() && own != boot) {
+    /// Talos does not compare boot IDs. After a short power failure, the Node may still be ready
+    /// from the previous boot, and Talos would accept that.
+    pub fn add_node(
+        &mut self,
+        talos_boot_id: Option<&str>,
+        node_boot_id: &str,
+        not_ready: Option<String>,
+    ) {
+        let is_from_other_boot = talos_boot_id
+            .is_some_and(|boot_id| !node_boot_id.is_empty() && boot_id != node_boot_id);
+        if is_from_other_boot {
             self.node = Node::Unreported;
         } else if let Some(why) = not_ready {
             self.node = Node::NotReady(Some(why).filter(|why| !why.is_empty()));
@@ -263,6 +270,8 @@ mod tests {
         let time = || vec!["time: time is not synced".to_owned()];
         let (member, ready, none) = (Etcd::Member, ApiServer::Ready, Vec::new);
         let no_cni = || Node::NotReady(Some("cni plugin not initialized".to_owned()));
+        // Columns: the four readings, a part of the expected problem, and whether a missing pod
+        // network may be the only problem.
         for (etcd, api_server, unmet, node, want, may_lack_cni) in [
             (member, ready, none(), Node::Ready, "", false),
             (Etcd::NotRead, ready, none(), Node::Ready, "", false),

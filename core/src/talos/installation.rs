@@ -34,6 +34,7 @@ mod tests {
         let (first, second) = ("02:00:00:00:00:0a", "02:00:00:00:00:0b");
         let links = json!([{"name": "eth0", "mac": first, "currentMAC": true}, {"name": "eth1", "mac": second}]);
         let hardware = serde_json::from_value(json!({"links": links})).expect("hardware");
+        // Columns: the MAC addresses of the machine, `spec.network`, and whether a link is found.
         for (macs, network, want) in [
             (vec![first], json!(null), false),
             (vec![first], json!({}), true),

@@ -20,7 +20,7 @@ pub(crate) fn is_in_maintenance(machine: &TalosMachine) -> bool {
     machine.stage() == Some(MAINTENANCE)
 }
 
-/// Whether a configuration was recorded for the machine.
+/// Whether the status has the hash of a configuration that the machine got.
 pub(crate) fn is_configured(machine: &TalosMachine) -> bool {
     machine.applied_hash().is_some()
 }
@@ -39,7 +39,7 @@ pub(crate) fn is_ready(machine: &TalosMachine) -> bool {
 /// The reasons of the condition `Ready` with which a machine still runs as part of its cluster.
 /// Such a machine needs a change, cannot be compared with its desired configuration, or has a fault
 /// that affects no other machine.
-const OUTDATED: [&str; 24] = [
+const STILL_RUNNING_REASONS: [&str; 24] = [
     reason::APPLY_FAILED,
     reason::AWAITING_ACCEPTANCE,
     reason::BUNDLE_DIFFERS,
@@ -68,8 +68,10 @@ const OUTDATED: [&str; 24] = [
 
 /// Whether the machine runs as part of its cluster. Its configuration may be outdated.
 pub fn is_running(machine: &TalosMachine) -> bool {
-    let is_outdated = ready(machine).is_some_and(|ready| OUTDATED.contains(&ready.reason.as_str()));
-    is_ready(machine) || (has_joined(machine) && machine.stage() == Some("running") && is_outdated)
+    let has_running_reason =
+        ready(machine).is_some_and(|ready| STILL_RUNNING_REASONS.contains(&ready.reason.as_str()));
+    is_ready(machine)
+        || (has_joined(machine) && machine.stage() == Some("running") && has_running_reason)
 }
 
 /// Whether the machine does not respond, although Ichor is neither installing nor rebooting it.

@@ -2,7 +2,7 @@
 //!
 //! Ichor may be unable to reach an API server that works, for example behind a firewall. So a
 //! missing response is a fault only if the server has responded before. The status of each control
-//! plane records which servers have.
+//! plane records which servers have responded.
 
 use crate::MachineExt as _;
 use crate::common::text::listed;
@@ -13,6 +13,8 @@ use std::net::{IpAddr, SocketAddr};
 
 /// Maximum number of failed checks that a message names.
 const CHECKS_MAX: usize = 3;
+/// Maximum length of the name of a check that a message repeats.
+const CHECK_NAME_MAX: usize = 80;
 
 /// The target of a `/readyz` request.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -155,7 +157,7 @@ fn failed_checks(body: &str) -> Vec<String> {
     let is_name = |name: &&str| {
         let is_plain =
             |character: char| character.is_ascii_alphanumeric() || "-/_".contains(character);
-        name.len() <= 80 && name.chars().all(is_plain)
+        name.len() <= CHECK_NAME_MAX && name.chars().all(is_plain)
     };
     body.lines()
         .filter_map(|line| line.strip_prefix("[-]")?.split(' ').next())
@@ -214,8 +216,8 @@ impl Probe {
     }
 
     /// Records in the status of a control plane whether the server has responded, and so must
-    /// respond from now on. A server that has stopped responding keeps its record, so that it still
-    /// counts as a fault.
+    /// respond from now on. A server that has stopped responding stays recorded, so that its
+    /// silence still counts as a fault.
     pub fn record(&self, status: &mut TalosMachineStatus) {
         if self.is_lost() {
             return;

@@ -14,6 +14,9 @@ const KINDS: [(&str, &str); 5] = [
     ("UserVolumeConfig", "u-"),
 ];
 
+/// Maximum length of the name of a volume in a message.
+const NAME_MAX: usize = 64;
+
 /// What Talos reports about one volume, which may be a system volume.
 #[derive(Clone, Copy, Debug)]
 pub struct VolumeStatus<'a> {
@@ -86,7 +89,7 @@ impl Volumes {
                 _ => Problem::Pending,
             };
             Some(Unready {
-                name: field(name, 64)?,
+                name: field(name, NAME_MAX)?,
                 problem,
             })
         });
