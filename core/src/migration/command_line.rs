@@ -7,11 +7,12 @@ use crate::MachineExt as _;
 use crate::config::image::Upgrade;
 use ichor_crds::{TalosClusterSpec, TalosMachine};
 
-/// The setting under which the proof reports that the command line now comes from the image.
-pub(super) const SETTING: &str = "UnattendedInstallConfig: grubUseUKICmdline";
+/// The name of the setting that decides whether GRUB takes the command line from the image. It is
+/// spelled as in the comparison of the settings before and after a migration.
+pub(super) const UKI_SETTING: &str = "UnattendedInstallConfig: grubUseUKICmdline";
 
-/// The warning to show if [`SETTING`] changes.
-pub(super) const WARNING: &str = "a machine that boots with GRUB gets the kernel command line of the image at its next upgrade, and loses all other \
+/// The warning to show if [`UKI_SETTING`] changes.
+pub(super) const UKI_WARNING: &str = "a machine that boots with GRUB gets the kernel command line of the image at its next upgrade, and loses all other \
      arguments. Without net.ifnames=0, for example, eth0 gets another name. Read /proc/cmdline of each machine, and put the arguments that it needs \
      into extraKernelArgs of its schematic";
 
@@ -65,7 +66,8 @@ pub fn lost_arguments(
 fn image_arguments(machine: &TalosMachine, cluster: &TalosClusterSpec) -> Option<Vec<String>> {
     let running = machine.running_image()?;
     let upgrade = Upgrade::new(&cluster.talos_version, None, machine, cluster).ok()?;
-    Some(upgrade.kernel_arguments(&upgrade.choose(running).ok()?.image, running))
+    let chosen = upgrade.choose(running).ok()?;
+    Some(upgrade.kernel_arguments(&chosen.image, running))
 }
 
 #[cfg(test)]

@@ -5,7 +5,8 @@
 use super::table::{
     ADMISSION, API_ACCESS, API_SERVER, AUDIT, AUTHENTICATION, AUTHORIZER, CLUSTER, CONTROL_PLANE,
     DISCOVERY, DNS, FLANNEL, Fate, HOSTNAME, INSTALL, KUBELET, MAIN, MANAGER, NETWORK, NODE, PRISM,
-    PROXY, RESOLVER, SCHEDULER, TABLE, default, is_for_control_planes, is_new, kind_and_name,
+    PROXY, RESOLVER, SCHEDULER, TABLE, default_value, is_for_control_planes, is_new_kind,
+    kind_and_name,
 };
 use crate::common::text::host_of;
 use ichor_crds::Install;
@@ -34,11 +35,11 @@ pub(super) const USES_REGISTRY: &str = "the Kubernetes registry of discovery";
 /// Returns the names of the settings that differ between two configurations, in whichever formats
 /// they are.
 pub fn changed_settings(old: &Config, new: &Config) -> BTreeSet<String> {
-    differing(&settings(old), &settings(new))
+    differing_names(&settings(old), &settings(new))
 }
 
 /// Returns the names of the settings that were added, removed or changed.
-pub(super) fn differing(old: &Settings, new: &Settings) -> BTreeSet<String> {
+pub(super) fn differing_names(old: &Settings, new: &Settings) -> BTreeSet<String> {
     if old == new {
         return BTreeSet::new();
     }
@@ -52,23 +53,23 @@ pub(super) fn differing(old: &Settings, new: &Settings) -> BTreeSet<String> {
 /// Returns the settings of a configuration. Keys and certificates are left out, because a patch
 /// that sets them is never migrated.
 pub(super) fn settings(config: &Config) -> Settings {
-    let mut view = View::of(config);
-    let is_control_plane = view.main["machine"]["type"] != "worker";
-    view.convert_automatic_name();
-    view.convert_static_pods();
-    view.convert_registry();
-    view.convert_api_server();
-    view.convert_pod_network();
-    view.convert_installation();
-    view.convert_identity();
-    let switched_off = view.convert_switches();
-    view.fill_old_defaults();
-    view.follow_table();
-    view.convert_node(is_control_plane);
-    view.unify_defaults();
+    let mut converter = Converter::of(config);
+    let is_control_plane = converter.main["machine"]["type"] != "worker";
+    converter.convert_automatic_name();
+    converter.convert_static_pods();
+    converter.convert_registry();
+    converter.convert_api_server();
+    converter.convert_pod_network();
+    converter.convert_installation();
+    converter.convert_identity();
+    let switched_off = converter.convert_switches();
+    converter.fill_old_defaults();
+    converter.move_fields_by_table();
+    converter.convert_node(is_control_plane);
+    converter.unify_defaults();
     let mut settings = Settings::new();
-    flatten("", view.main, &mut settings);
-    for (id, value) in view.documents {
+    flatten("", converter.main, &mut settings);
+    for (id, value) in converter.documents {
         if switched_off.contains(&id.as_str()) || (!is_control_plane && is_for_control_planes(&id))
         {
             continue;
@@ -97,25 +98,25 @@ pub(super) fn disk_match(value: &Value) -> Option<String> {
 
 /// A configuration that is being converted to the new format. Each `convert_*` method moves some
 /// fields from the main document to the other documents.
-struct View {
+struct Converter {
     main: Value,
     /// The other documents, by `Kind` or `Kind name`.
     documents: BTreeMap<String, Value>,
     /// The authorizers, in the order in which the API server consults them.
     authorizers: Vec<Value>,
     /// Whether the configuration had a `KubeNodeConfig` before the conversion.
-    has_new_node: bool,
+    had_node_document: bool,
 }
 
-impl View {
+impl Converter {
     fn of(config: &Config) -> Self {
         let mut main = json!({});
         let mut documents = BTreeMap::new();
         let mut authorizers = Vec::new();
         for document in config.documents() {
             let mut value = document.value().clone();
-            take(&mut value, "apiVersion");
-            take(&mut value, "kind");
+            remove_at(&mut value, "apiVersion");
+            remove_at(&mut value, "kind");
             match (document.kind(), document.name()) {
                 (MAIN, _) => main = value,
                 (AUTHORIZER, _) => authorizers.push(value),
@@ -123,13 +124,13 @@ impl View {
                     documents.insert(kind.to_owned(), value);
                 }
                 (kind, Some(name)) => {
-                    take(&mut value, "name");
+                    remove_at(&mut value, "name");
                     documents.insert(format!("{kind} {name}"), value);
                 }
             }
         }
         Self {
-            has_new_node: documents.contains_key(NODE),
+            had_node_document: documents.contains_key(NODE),
             main,
             documents,
             authorizers,
@@ -137,7 +138,7 @@ impl View {
     }
 
     /// Returns a field of a document. Creates the document and the field if they are missing.
-    fn at(&mut self, document: &str, path: &str) -> &mut Value {
+    fn field_mut(&mut self, document: &str, path: &str) -> &mut Value {
         let top = match document {
             MAIN => &mut self.main,
             _ => self.documents.entry(document.to_owned()).or_default(),
@@ -151,8 +152,8 @@ impl View {
     }
 
     /// Sets a field unless it already has a value.
-    fn fill(&mut self, document: &str, path: &str, value: impl Into<Value>) {
-        let field = self.at(document, path);
+    fn set_if_absent(&mut self, document: &str, path: &str, value: impl Into<Value>) {
+        let field = self.field_mut(document, path);
         if field.is_null() {
             *field = value.into();
         }
@@ -160,9 +161,9 @@ impl View {
 
     fn convert_automatic_name(&mut self) {
         let is_stable =
-            take(&mut self.main, "machine.features.stableHostname") == Some(true.into());
+            remove_at(&mut self.main, "machine.features.stableHostname") == Some(true.into());
         if !is_stable && !self.documents.contains_key(HOSTNAME) {
-            *self.at(HOSTNAME, "auto") = BY_ADDRESS.into();
+            *self.field_mut(HOSTNAME, "auto") = BY_ADDRESS.into();
         }
     }
 
@@ -170,7 +171,7 @@ impl View {
     /// Writing a file into the folder shows the same intent as `disableManifestsDirectory: false`.
     fn convert_static_pods(&mut self) {
         const FIELD: &str = "machine.kubelet.disableManifestsDirectory";
-        if self.documents.contains_key(KUBELET) || !self.at(MAIN, FIELD).is_null() {
+        if self.documents.contains_key(KUBELET) || !self.field_mut(MAIN, FIELD).is_null() {
             return;
         }
         let files = self.main["machine"]["files"]
@@ -179,9 +180,9 @@ impl View {
             .flatten();
         let mut paths = files.filter_map(|file| file["path"].as_str());
         if paths.any(|path| path.starts_with("/etc/kubernetes/manifests/")) {
-            *self.at(MAIN, FIELD) = false.into();
+            *self.field_mut(MAIN, FIELD) = false.into();
         } else {
-            *self.at(MAIN, READS_MANIFESTS) = true.into();
+            *self.field_mut(MAIN, READS_MANIFESTS) = true.into();
         }
     }
 
@@ -189,34 +190,37 @@ impl View {
     /// Disabling the other registry shows the same intent as enabling this registry explicitly.
     fn convert_registry(&mut self) {
         const FIELD: &str = "cluster.discovery.registries.kubernetes.disabled";
-        let is_disabled = take(&mut self.main, FIELD);
+        let is_disabled = remove_at(&mut self.main, FIELD);
         let discovery = &self.main["cluster"]["discovery"];
         if discovery["enabled"] != true || is_disabled == Some(true.into()) {
             return;
         }
         if is_disabled.is_some() || discovery["registries"]["service"]["disabled"] == true {
-            *self.at(MAIN, FIELD) = false.into();
+            *self.field_mut(MAIN, FIELD) = false.into();
         } else {
-            *self.at(MAIN, USES_REGISTRY) = true.into();
+            *self.field_mut(MAIN, USES_REGISTRY) = true.into();
         }
     }
 
+    /// Moves the admission plugins and the authorizers. For an API server in the old format, also
+    /// adds what that format implies: no anonymous access, and the Node and RBAC authorizers.
     fn convert_api_server(&mut self) {
         let is_old = !self.documents.contains_key(API_SERVER);
-        self.fill(API_SERVER, "startupProbes", !is_old);
-        let plugins = take(&mut self.main, "cluster.apiServer.admissionControl");
-        for mut plugin in items(plugins) {
+        self.set_if_absent(API_SERVER, "startupProbes", !is_old);
+        let plugins = remove_at(&mut self.main, "cluster.apiServer.admissionControl");
+        for mut plugin in list_items(plugins) {
             let name = plugin["name"].as_str().unwrap_or_default();
             let document = format!("{ADMISSION} {name}");
-            *self.at(&document, "configuration") = plugin["configuration"].take();
+            *self.field_mut(&document, "configuration") = plugin["configuration"].take();
         }
         let mut authorizers = std::mem::take(&mut self.authorizers);
-        authorizers.extend(items(take(
+        authorizers.extend(list_items(remove_at(
             &mut self.main,
             "cluster.apiServer.authorizationConfig",
         )));
         if is_old {
-            *self.at(AUTHENTICATION, "configuration") = json!({"anonymous": {"enabled": false}});
+            *self.field_mut(AUTHENTICATION, "configuration") =
+                json!({"anonymous": {"enabled": false}});
             for (index, (name, kind)) in [("node", "Node"), ("rbac", "RBAC")].iter().enumerate() {
                 if authorizers
                     .iter()
@@ -226,30 +230,37 @@ impl View {
                 }
             }
         }
-        *self.at(AUTHORIZER, "order") = authorizers.into();
+        *self.field_mut(AUTHORIZER, "order") = authorizers.into();
     }
 
+    /// Moves the CNI. The old format implies Flannel with VXLAN unless it names another CNI.
     fn convert_pod_network(&mut self) {
         let is_old = !self.main["cluster"]["network"].is_null();
-        let name = take(&mut self.main, "cluster.network.cni.name");
-        if is_old && name.is_none_or(|name| name == "flannel") {
-            self.fill(FLANNEL, "backendType", "vxlan");
-            self.fill(FLANNEL, "backendPort", 4789);
+        let name = remove_at(&mut self.main, "cluster.network.cni.name");
+        let uses_flannel = name.is_none_or(|name| name == "flannel");
+        if is_old && uses_flannel {
+            self.set_if_absent(FLANNEL, "backendType", "vxlan");
+            self.set_if_absent(FLANNEL, "backendPort", 4789);
         } else {
-            take(&mut self.main, "cluster.network.cni.flannel");
+            remove_at(&mut self.main, "cluster.network.cni.flannel");
         }
-        let mut manifests = items(take(&mut self.main, "cluster.extraManifests"));
-        manifests.extend(items(take(&mut self.main, "cluster.network.cni.urls")));
-        *self.at(MAIN, "cluster.extraManifests") = sorted(manifests);
+        let mut manifests = list_items(remove_at(&mut self.main, "cluster.extraManifests"));
+        manifests.extend(list_items(remove_at(
+            &mut self.main,
+            "cluster.network.cni.urls",
+        )));
+        *self.field_mut(MAIN, "cluster.extraManifests") = sorted_list(manifests);
     }
 
     fn convert_installation(&mut self) {
         let has_document = self.documents.contains_key(INSTALL);
-        let from_image = take(&mut self.main, "machine.install.grubUseUKICmdline");
-        *self.at(INSTALL, "grubUseUKICmdline") = from_image.unwrap_or(has_document.into());
-        let disk = take(&mut self.main, "machine.install.disk");
-        if let Some(disk) = take(&mut self.main, "machine.install.diskSelector").or(disk) {
-            *self.at(INSTALL, "provisioning.diskSelector.match") =
+        // The new document always takes the kernel command line from the image. In the old format,
+        // that is off unless the field is set.
+        let from_image = remove_at(&mut self.main, "machine.install.grubUseUKICmdline");
+        *self.field_mut(INSTALL, "grubUseUKICmdline") = from_image.unwrap_or(has_document.into());
+        let disk = remove_at(&mut self.main, "machine.install.disk");
+        if let Some(disk) = remove_at(&mut self.main, "machine.install.diskSelector").or(disk) {
+            *self.field_mut(INSTALL, "provisioning.diskSelector.match") =
                 disk_match(&disk).map_or(disk, Value::from);
         }
     }
@@ -259,7 +270,7 @@ impl View {
     fn convert_identity(&mut self) {
         let accounts = self.documents.remove("KubeServiceAccountConfig");
         let endpoint = self.main["cluster"]["controlPlane"]["endpoint"].clone();
-        *self.at("KubeServiceAccountConfig", "issuer.issuerURL") = accounts
+        *self.field_mut("KubeServiceAccountConfig", "issuer.issuerURL") = accounts
             .map_or(endpoint, |mut document| {
                 document["issuer"]["issuerURL"].take()
             });
@@ -276,7 +287,7 @@ impl View {
             let keys = listed.filter_map(|entry| entry[provider]["keys"].as_array());
             names.extend(keys.flatten().map(|key| json!([provider, key["name"]])));
         }
-        *self.at("KubeEtcdEncryptionConfig", "names") = names.into();
+        *self.field_mut("KubeEtcdEncryptionConfig", "names") = names.into();
         let secret_documents = [
             "DiscoveryIdentityConfig",
             "KubeAPIServerCAConfig",
@@ -289,9 +300,10 @@ impl View {
     /// Creates the documents of the features that the old format switches on. Returns the documents
     /// of the features that it switches off.
     fn convert_switches(&mut self) -> Vec<&'static str> {
-        let mut off = Vec::new();
-        let service = "cluster.discovery.registries.service.disabled";
-        let has_service = take(&mut self.main, service).is_none_or(|disabled| disabled == false);
+        let mut switched_off = Vec::new();
+        let service_path = "cluster.discovery.registries.service.disabled";
+        let uses_service =
+            remove_at(&mut self.main, service_path).is_none_or(|disabled| disabled == false);
         for (document, parent) in [
             (PRISM, "/machine/features/kubePrism"),
             (API_ACCESS, "/machine/features/kubernetesTalosAPIAccess"),
@@ -300,19 +312,21 @@ impl View {
             let Some(old) = self.main.pointer_mut(parent) else {
                 continue;
             };
-            let is_on = take(old, "enabled").is_some_and(|enabled| enabled == true);
-            if !is_on || (document == DISCOVERY && !has_service) {
-                off.push(document);
+            let is_on = remove_at(old, "enabled").is_some_and(|enabled| enabled == true);
+            if !is_on || (document == DISCOVERY && !uses_service) {
+                switched_off.push(document);
                 continue;
             }
             self.documents.entry(document.to_owned()).or_default();
             match document {
-                PRISM => self.fill(PRISM, "port", 7445),
-                DISCOVERY => self.fill(DISCOVERY, "endpoint", "https://discovery.talos.dev/"),
+                PRISM => self.set_if_absent(PRISM, "port", 7445),
+                DISCOVERY => {
+                    self.set_if_absent(DISCOVERY, "endpoint", "https://discovery.talos.dev/");
+                }
                 _ => {}
             }
         }
-        off
+        switched_off
     }
 
     /// Fills in Talos's defaults for absent old fields of the audit policy and the network. Talos
@@ -321,9 +335,9 @@ impl View {
         for (path, fate) in TABLE {
             if let Fate::Moves(document @ (AUDIT | NETWORK), _) = fate
                 && !self.documents.contains_key(*document)
-                && let Some(text) = default(path, *fate)
+                && let Some(text) = default_value(path, *fate)
             {
-                let field = self.at(MAIN, path);
+                let field = self.field_mut(MAIN, path);
                 if field.is_null() || *field == json!({}) {
                     *field = serde_saphyr::from_str(text).unwrap_or_default();
                 }
@@ -332,7 +346,7 @@ impl View {
     }
 
     /// Moves the remaining old fields to the documents that [`TABLE`] names.
-    fn follow_table(&mut self) {
+    fn move_fields_by_table(&mut self) {
         for (path, fate) in TABLE {
             let (document, to) = match *fate {
                 Fate::Moves(document, to) => (document, to),
@@ -341,24 +355,26 @@ impl View {
                 Fate::Addresses => (RESOLVER, "nameservers"),
                 Fate::Hostname => (HOSTNAME, "hostname"),
                 Fate::Implied(_, only, _) => {
-                    if let Some(other) = take(&mut self.main, path).filter(|value| *value != only) {
-                        *self.at(MAIN, path) = other;
+                    if let Some(other) =
+                        remove_at(&mut self.main, path).filter(|value| *value != only)
+                    {
+                        *self.field_mut(MAIN, path) = other;
                     }
                     continue;
                 }
                 Fate::Owned => {
-                    take(&mut self.main, path);
+                    remove_at(&mut self.main, path);
                     continue;
                 }
                 _ => continue,
             };
-            let Some(value) = take(&mut self.main, path) else {
+            let Some(value) = remove_at(&mut self.main, path) else {
                 continue;
             };
-            *self.at(document, to) = match fate {
+            *self.field_mut(document, to) = match fate {
                 Fate::Inverts(_) => (value != true).into(),
                 Fate::Addresses => {
-                    let addresses = items(Some(value)).into_iter();
+                    let addresses = list_items(Some(value)).into_iter();
                     addresses
                         .map(|address| json!({"address": address}))
                         .collect()
@@ -370,14 +386,15 @@ impl View {
 
     /// Adds the label and the taint that the old format gives to control planes implicitly.
     fn convert_node(&mut self, is_control_plane: bool) {
-        let masters = take(&mut self.main, "cluster.allowSchedulingOnMasters");
-        let allowed = take(&mut self.main, "cluster.allowSchedulingOnControlPlanes").or(masters);
-        if !is_control_plane || self.has_new_node {
+        let masters = remove_at(&mut self.main, "cluster.allowSchedulingOnMasters");
+        let allowed =
+            remove_at(&mut self.main, "cluster.allowSchedulingOnControlPlanes").or(masters);
+        if !is_control_plane || self.had_node_document {
             return;
         }
-        self.at(NODE, "labels")[CONTROL_PLANE] = "".into();
+        self.field_mut(NODE, "labels")[CONTROL_PLANE] = "".into();
         if allowed.is_none_or(|allowed| allowed == false) {
-            self.at(NODE, "taints")[CONTROL_PLANE] = "NoSchedule".into();
+            self.field_mut(NODE, "taints")[CONTROL_PLANE] = "NoSchedule".into();
         }
     }
 
@@ -385,25 +402,25 @@ impl View {
     /// default and an absent field.
     fn unify_defaults(&mut self) {
         for document in [DNS, MANAGER, PROXY, SCHEDULER] {
-            self.fill(document, "enabled", true);
-            if *self.at(document, "enabled") == false {
-                self.at(document, "image").take();
+            self.set_if_absent(document, "enabled", true);
+            if *self.field_mut(document, "enabled") == false {
+                self.field_mut(document, "image").take();
             }
         }
-        self.fill(INSTALL, "provisioning.wipe", false);
-        let has_name = !self.at(HOSTNAME, "hostname").is_null();
-        let automatic = self.at(HOSTNAME, "auto");
+        self.set_if_absent(INSTALL, "provisioning.wipe", false);
+        let has_name = !self.field_mut(HOSTNAME, "hostname").is_null();
+        let automatic = self.field_mut(HOSTNAME, "auto");
         if has_name || *automatic == "stable" {
             automatic.take();
         }
         // Talos always adds the endpoint's host to the certificate, so it makes no difference that
         // older contracts also list that host.
-        let endpoint = self.at(CLUSTER, "endpoint").clone();
+        let endpoint = self.field_mut(CLUSTER, "endpoint").clone();
         let host = host_of(endpoint.as_str().unwrap_or_default());
-        let names = self.at(API_SERVER, "certExtraSANs");
-        let mut others = items(Some(names.take()));
+        let names = self.field_mut(API_SERVER, "certExtraSANs");
+        let mut others = list_items(Some(names.take()));
         others.retain(|name| name != host);
-        *names = sorted(others);
+        *names = sorted_list(others);
     }
 }
 
@@ -411,26 +428,27 @@ impl View {
 /// only replace a section of the main document.
 fn matters_if_empty(id: &str) -> bool {
     let (kind, name) = kind_and_name(id);
-    let is_section = is_new(kind) || [RESOLVER, HOSTNAME].contains(&kind);
-    !is_section || name.is_some() || [API_ACCESS, FLANNEL, PRISM].contains(&kind)
+    let replaces_section = is_new_kind(kind) || [RESOLVER, HOSTNAME].contains(&kind);
+    let switches_feature_on = [API_ACCESS, FLANNEL, PRISM].contains(&kind);
+    !replaces_section || name.is_some() || switches_feature_on
 }
 
 /// Removes and returns the value at a dotted path.
-fn take(value: &mut Value, path: &str) -> Option<Value> {
+fn remove_at(value: &mut Value, path: &str) -> Option<Value> {
     match path.split_once('.') {
-        Some((first, rest)) => take(value.get_mut(first)?, rest),
+        Some((first, rest)) => remove_at(value.get_mut(first)?, rest),
         None => value.as_object_mut()?.remove(path),
     }
 }
 
-fn items(list: Option<Value>) -> Vec<Value> {
+fn list_items(list: Option<Value>) -> Vec<Value> {
     match list {
         Some(Value::Array(items)) => items,
         _ => Vec::new(),
     }
 }
 
-fn sorted(mut texts: Vec<Value>) -> Value {
+fn sorted_list(mut texts: Vec<Value>) -> Value {
     texts.sort_by(|left, right| left.as_str().cmp(&right.as_str()));
     texts.into()
 }

@@ -21,11 +21,11 @@ const CONTROL_PLANE_SUFFIX: &str = "-controlplane.yaml";
 /// file that it replaces or is derived from. New files come first.
 pub fn plan_files(files: &[File], options: &Options, report: &mut Report) -> Vec<(usize, File)> {
     let mut objects = Objects::default();
-    let mut plain = Vec::new();
+    let mut plain_indices = Vec::new();
     let mut skipped = Vec::new();
     for (index, file) in files.iter().enumerate() {
         if is_plain_patch(&file.text) {
-            plain.push(index);
+            plain_indices.push(index);
         } else if !objects.read(index, file, report) {
             let name = file.path.display().to_string();
             if has_only_cluster(&file.text) {
@@ -43,7 +43,7 @@ pub fn plan_files(files: &[File], options: &Options, report: &mut Report) -> Vec
             skipped.join(", ")
         ));
     }
-    let mut written = plan_escaped(files, &plain, options, report);
+    let mut written = plan_plain_keeping_escapes(files, &plain_indices, options, report);
     written.extend(objects.plan(files, options, report));
     written
 }
@@ -64,8 +64,10 @@ pub fn has_old_patch(text: &str) -> bool {
 /// Whether a file has a plain Talos patch: a main document, a `v1alpha1` document, or a JSON patch.
 fn is_plain_patch(text: &str) -> bool {
     documents(&format!("{text}\n")).iter().any(|document| {
-        let body = split_marker(document).1;
+        let (_, body) = split_marker(document);
         let Some(block) = Block::parse(body) else {
+            // The text cannot be split into fields, so look only for the sections of a main
+            // document.
             return body
                 .lines()
                 .any(|line| ["machine:", "cluster:"].contains(&line.trim_end()));
@@ -75,9 +77,10 @@ fn is_plain_patch(text: &str) -> bool {
         let is_main =
             (has("machine") || has_talos_cluster(&block)) && !has("kind") && !has("secrets");
         let version = block.get("apiVersion").and_then(Entry::value);
-        let first = block.entries.first().filter(|entry| entry.key.is_none());
-        let path =
-            first.and_then(|operation| operation.value()?.get("path")?.as_str().map(str::to_owned));
+        // A JSON patch is a list of operations, each with a `path`.
+        let first_item = block.entries.first().filter(|entry| entry.key.is_none());
+        let path = first_item
+            .and_then(|operation| operation.value()?.get("path")?.as_str().map(str::to_owned));
         is_main
             || version.is_some_and(|version| version == "v1alpha1")
             || path.is_some_and(|path| path.starts_with("/machine") || path.starts_with("/cluster"))
@@ -87,7 +90,8 @@ fn is_plain_patch(text: &str) -> bool {
 /// Whether a file has a document whose only field is `cluster`.
 fn has_only_cluster(text: &str) -> bool {
     documents(&format!("{text}\n")).iter().any(|document| {
-        let block = Block::parse(split_marker(document).1);
+        let (_, body) = split_marker(document);
+        let block = Block::parse(body);
         block.is_some_and(|block| block.entries.len() == 1 && block.get("cluster").is_some())
     })
 }
@@ -104,44 +108,49 @@ fn has_talos_cluster(block: &Block) -> bool {
         let keys = block.entries.iter().filter_map(|entry| entry.key.clone());
         keys.collect()
     };
-    let is_known = |patch: Value| Patch::parse(&patch.to_string()).is_ok();
+    let is_valid_patch = |patch: Value| Patch::parse(&patch.to_string()).is_ok();
     let has_only_talos_fields = names(block)
         .iter()
-        .all(|name| is_known(json!({"cluster": null, name: null})));
+        .all(|name| is_valid_patch(json!({"cluster": null, name: null})));
     let mut fields = cluster
         .children()
         .map(|children| names(&children))
         .unwrap_or_default();
     fields.retain(|name| name != "id" && name != "$patch");
-    let has_known = fields
+    let has_talos_field = fields
         .iter()
-        .any(|name| is_known(json!({"cluster": {name: null}})));
-    has_only_talos_fields && (fields.is_empty() || has_known)
+        .any(|name| is_valid_patch(json!({"cluster": {name: null}})));
+    has_only_talos_fields && (fields.is_empty() || has_talos_field)
 }
 
 /// Plans the migration of plain patches, and keeps their way of writing `$patch`.
 ///
 /// Users of envsubst write `$$patch`, which envsubst turns into `$patch`. If any file does so, new
 /// deletions are escaped as well, except in a file that has only the unescaped form.
-fn plan_escaped(
+fn plan_plain_keeping_escapes(
     files: &[File],
-    plain: &[usize],
+    plain_indices: &[usize],
     options: &Options,
     report: &mut Report,
 ) -> Vec<(usize, File)> {
     const PLAIN: &str = "$patch";
     const ESCAPED: &str = "$$patch";
-    if !plain
+    if !plain_indices
         .iter()
         .any(|index| files[*index].text.contains(ESCAPED))
     {
-        return plan_plain(files, plain, options, report);
+        return plan_plain(files, plain_indices, options, report);
     }
     let unescaped = files.iter().map(|file| File {
         path: file.path.clone(),
         text: file.text.replace(ESCAPED, PLAIN),
     });
-    let mut written = plan_plain(&unescaped.collect::<Vec<File>>(), plain, options, report);
+    let mut written = plan_plain(
+        &unescaped.collect::<Vec<File>>(),
+        plain_indices,
+        options,
+        report,
+    );
     for (index, new) in &mut written {
         let old = &files[*index].text;
         if old.contains(ESCAPED) || !old.contains(PLAIN) {
@@ -152,18 +161,18 @@ fn plan_escaped(
     written
 }
 
-/// Plans the migration of the plain patches, whose indices in `files` are in `plain`.
+/// Plans the migration of the plain patches, whose indices in `files` are in `plain_indices`.
 fn plan_plain(
     files: &[File],
-    plain: &[usize],
+    plain_indices: &[usize],
     options: &Options,
     report: &mut Report,
 ) -> Vec<(usize, File)> {
-    let Some(&first) = plain.first() else {
+    let Some(&first) = plain_indices.first() else {
         return Vec::new();
     };
     // The planner works on TalosConfigPatches. The numbered names keep the order of the files.
-    let patches = plain.iter().filter_map(|&index| {
+    let patches = plain_indices.iter().filter_map(|&index| {
         let File { path, text } = &files[index];
         let spec = json!({"clusterRef": {"name": ""}, "patch": text});
         let object = TalosConfigPatch::new(
@@ -193,7 +202,7 @@ fn plan_plain(
         }
     }
     for change in changes {
-        let index = plain[change.index];
+        let index = plain_indices[change.index];
         let path = files[index].path.clone();
         // Talos's patcher copies the disk expression from a patch even if the patch has none, and
         // so erases an earlier expression.

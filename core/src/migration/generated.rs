@@ -1,6 +1,7 @@
-//! Builds the patches that a migration adds.
+//! Builds the patches that a migration to contract v1.14 adds.
 //!
-//! Most of them keep the old behaviour, and are applied before all other patches.
+//! Most of them switch off features that the new contract would switch on, or keep a part of the
+//! configuration in the old format. Those patches are applied before all others.
 
 use super::rewrite::{TargetedText, deletions};
 use super::table::{API_SERVER, AUTHENTICATION, CONTRACT, Part};
@@ -11,13 +12,15 @@ use ichor_machineconfig::Config;
 use kube::ResourceExt as _;
 use serde_json::{Map, Value, json};
 
-/// A part of the names of the patches that keep the old behaviour.
-pub(super) const KEEP: &str = "-keep-v";
+/// The substring that marks the name of a patch that keeps the old behaviour, as in
+/// `00-prod-keep-v1.13`.
+pub(super) const KEEP_NAME_PART: &str = "-keep-v";
 /// Maximum number of machines that the target of a patch may list.
 pub(super) const TARGET_MAX: usize = 256;
 
-/// The features that contract v1.14 switches on in every machine: the document, and a description.
-const SWITCHES: [(&str, &str); 3] = [
+/// The features that contract v1.14 switches on in every machine. Each row has the document that
+/// enables a feature, and a description of the feature for the user.
+const NEW_FEATURES: [(&str, &str); 3] = [
     (
         "SecurityProfileConfig",
         "workloadIsolation: containers run in namespaces of their own",
@@ -45,9 +48,9 @@ fn has_old_api_server(keep: &[&Part]) -> bool {
 
 /// Describes the features that contract v1.14 switches on, given the parts that stay in the old
 /// format.
-pub(super) fn switches(keep: &[&Part]) -> Vec<&'static str> {
+pub(super) fn new_features(keep: &[&Part]) -> Vec<&'static str> {
     let probes = (!has_old_api_server(keep)).then_some(PROBES);
-    SWITCHES
+    NEW_FEATURES
         .iter()
         .map(|(_, description)| *description)
         .chain(probes)
@@ -56,7 +59,7 @@ pub(super) fn switches(keep: &[&Part]) -> Vec<&'static str> {
 
 /// Returns the patch texts that switch the new features of contract v1.14 off again.
 pub(super) fn old_behaviour(keep: &[&Part]) -> OldBehaviour {
-    let all = SWITCHES
+    let all = NEW_FEATURES
         .map(|(document, what)| format!("# Switches off {what}.\n{}", deletions(&[document])));
     let probes = [
         format!("# Switches off {PROBES}. Remove these three documents together."),
@@ -72,7 +75,7 @@ pub(super) fn old_behaviour(keep: &[&Part]) -> OldBehaviour {
 }
 
 /// Returns the old-format fields of a part. `config` must be rendered without patches.
-pub(super) fn fields_of(part: &Part, config: &Config) -> Map<String, Value> {
+pub(super) fn old_fields_of(part: &Part, config: &Config) -> Map<String, Value> {
     let pointer = format!("/{}", part.field.replace('.', "/"));
     let main = config.documents().first();
     let fields = main.and_then(|document| document.value().pointer(&pointer)?.as_object());
@@ -81,7 +84,7 @@ pub(super) fn fields_of(part: &Part, config: &Config) -> Map<String, Value> {
 
 /// Returns a patch text that deletes the documents of a part, and sets `fields` in the old format
 /// instead.
-pub(super) fn old_format(part: &Part, fields: &Map<String, Value>) -> String {
+pub(super) fn old_format_patch(part: &Part, fields: &Map<String, Value>) -> String {
     let keys = part.field.rsplit('.');
     let main = keys.fold(json!(fields), |value, key| json!({ key: value }));
     // Serializing plain values into memory cannot fail.
@@ -95,7 +98,7 @@ pub(super) fn old_format(part: &Part, fields: &Map<String, Value>) -> String {
 
 /// Builds a TalosConfigPatch with the lowest priority. Its name starts with `00`, so that Flux,
 /// which applies the objects of a kind in the order of their names, applies it first.
-pub(super) fn object(
+pub(super) fn new_patch(
     cluster: &str,
     name: &str,
     text: String,
@@ -122,17 +125,20 @@ pub(super) fn object(
     TalosConfigPatch::new(&parts.join("-"), spec)
 }
 
-/// Builds the TalosConfigPatches for the texts that only some machines of `origin` need. Their
-/// priority and names make them apply after `origin`.
-pub(super) fn beside(origin: &TalosConfigPatch, texts: &[TargetedText]) -> Vec<TalosConfigPatch> {
+/// Builds the TalosConfigPatches for the texts that only some machines of `original` need. Their
+/// priority and names make them apply after `original`.
+pub(super) fn targeted_patches(
+    original: &TalosConfigPatch,
+    texts: &[TargetedText],
+) -> Vec<TalosConfigPatch> {
     let lists = texts.iter().flat_map(|TargetedText { machines, text }| {
         machines.chunks(TARGET_MAX).map(move |list| (list, text))
     });
     let objects = (1..).zip(lists).map(|(number, (machines, text))| {
-        let cluster = &origin.spec.cluster_ref.name;
-        let mut patch = object(cluster, "", text.clone(), None, machines.to_vec());
-        patch.metadata.name = Some(format!("{}-{CONTRACT}-{number}", origin.name_any()));
-        patch.spec.priority = origin.spec.priority;
+        let cluster = &original.spec.cluster_ref.name;
+        let mut patch = new_patch(cluster, "", text.clone(), None, machines.to_vec());
+        patch.metadata.name = Some(format!("{}-{CONTRACT}-{number}", original.name_any()));
+        patch.spec.priority = original.spec.priority;
         patch
     });
     objects.collect()

@@ -20,20 +20,20 @@ pub struct File {
 
 /// The location of an object's spec, or of a Secret's values, in the input files.
 #[derive(Clone, PartialEq, Eq)]
-pub(super) struct Place {
+pub(super) struct Location {
     /// The index of the file.
     pub file: usize,
     /// The index of the YAML document in the file.
     pub document: usize,
     /// The JSON pointer within the document.
-    pub spec: String,
+    pub pointer: String,
 }
 
-/// A new value for a field of a spec.
+/// A new value for a field of a spec, or for a key of a Secret.
 #[derive(PartialEq, Eq)]
 pub(super) struct Edit {
-    /// The JSON pointer of the spec, such as `/items/3/spec`.
-    pub spec: String,
+    /// The JSON pointer of the map that has the field, such as `/items/3/spec`.
+    pub pointer: String,
     pub field: String,
     /// The new value, which is a string or a number.
     pub value: Value,
@@ -48,7 +48,7 @@ struct Position {
 
 /// Parses a YAML document. The parser's size limits are lifted, because a List may have thousands
 /// of objects. They stay in force if the document may have aliases.
-pub(super) fn value(document: &str) -> Option<Value> {
+pub(super) fn parse_value(document: &str) -> Option<Value> {
     let options = serde_saphyr::options! { budget: None };
     let has_aliases = document.contains(": *") || document.contains("- *");
     if has_aliases {
@@ -61,16 +61,16 @@ pub(super) fn value(document: &str) -> Option<Value> {
 /// to the intended object, for example because of an alias.
 pub(super) fn edit(document: &str, edits: &[Edit]) -> Option<String> {
     let positions = positions(document)?;
-    let mut wanted = value(document)?;
+    let mut wanted = parse_value(document)?;
     let mut replacements = Vec::new();
     for edit in edits {
         replacements.push(
-            match positions.get(&format!("{}/{}", edit.spec, edit.field)) {
-                Some(position) => replace(document, position, &edit.value)?,
-                None => insert(document, positions.get(&edit.spec)?, edit)?,
+            match positions.get(&format!("{}/{}", edit.pointer, edit.field)) {
+                Some(position) => replacement(document, position, &edit.value)?,
+                None => insertion(document, positions.get(&edit.pointer)?, edit)?,
             },
         );
-        let spec = wanted.pointer_mut(&edit.spec)?.as_object_mut()?;
+        let spec = wanted.pointer_mut(&edit.pointer)?.as_object_mut()?;
         spec.insert(edit.field.clone(), edit.value.clone());
     }
     replacements.sort_by_key(|(range, _)| range.start);
@@ -81,11 +81,11 @@ pub(super) fn edit(document: &str, edits: &[Edit]) -> Option<String> {
         end = range.end;
     }
     text.push_str(document.get(end..)?);
-    let mut written = value(&text)?;
+    let mut written = parse_value(&text)?;
     for edit in edits {
         // Ignore trailing line ends in the comparison. They depend on the header of a block scalar
         // (`|`, `|-` or `|+`), whose chomping indicator is not edited.
-        let field = written.pointer_mut(&edit.spec)?.get_mut(&edit.field)?;
+        let field = written.pointer_mut(&edit.pointer)?.get_mut(&edit.field)?;
         if let (Some(actual), Some(expected)) = (field.as_str(), edit.value.as_str())
             && actual.trim_end_matches('\n') == expected.trim_end_matches('\n')
         {
@@ -96,7 +96,11 @@ pub(super) fn edit(document: &str, edits: &[Edit]) -> Option<String> {
 }
 
 /// Returns the range to replace, and its new text, to give an existing field a new value.
-fn replace(document: &str, position: &Position, value: &Value) -> Option<(Range<usize>, String)> {
+fn replacement(
+    document: &str,
+    position: &Position,
+    value: &Value,
+) -> Option<(Range<usize>, String)> {
     let (range, style) = position.value.clone()?;
     let Some(value) = value.as_str() else {
         return Some((range, value.to_string()));
@@ -106,6 +110,8 @@ fn replace(document: &str, position: &Position, value: &Value) -> Option<(Range<
         ScalarStyle::Plain if !value.contains([' ', '\n']) => return Some((range, value.into())),
         _ => return Some((range, json!(value).to_string())),
     }
+    // The value is a block scalar. Replace its lines at the same indentation, and turn a folded
+    // block (`>`) into a literal one (`|`), so that the new line breaks are kept.
     let start = line_end(document, position.key.end)?;
     let lines = document[start..].split_inclusive('\n');
     let is_empty = |line: &str| line.trim().is_empty();
@@ -118,7 +124,7 @@ fn replace(document: &str, position: &Position, value: &Value) -> Option<(Range<
 }
 
 /// Returns the empty range and the text that add a field at the start of a spec.
-fn insert(document: &str, spec: &Position, edit: &Edit) -> Option<(Range<usize>, String)> {
+fn insertion(document: &str, spec: &Position, edit: &Edit) -> Option<(Range<usize>, String)> {
     let Edit { field, value, .. } = edit;
     let rest = document[spec.key.end..].trim_start_matches([':', ' ', '\n']);
     if rest.starts_with('{') {
@@ -141,7 +147,7 @@ fn line_end(text: &str, from: usize) -> Option<usize> {
 }
 
 /// What the parser will return next in an open list or map.
-enum Next {
+enum Expected {
     /// The list item with this index.
     Item(usize),
     Key,
@@ -153,12 +159,12 @@ enum Next {
 fn positions(document: &str) -> Option<HashMap<String, Position>> {
     let mut positions = HashMap::new();
     // The lists and maps around the current event, each with its JSON pointer.
-    let mut open = Vec::<(String, Next)>::new();
-    for next in Parser::new_from_str(document) {
-        let (event, span) = next.ok()?;
-        let inner = match &event {
-            Event::MappingStart(..) => Some(Next::Key),
-            Event::SequenceStart(..) => Some(Next::Item(0)),
+    let mut open = Vec::<(String, Expected)>::new();
+    for parsed in Parser::new_from_str(document) {
+        let (event, span) = parsed.ok()?;
+        let expected_inside = match &event {
+            Event::MappingStart(..) => Some(Expected::Key),
+            Event::SequenceStart(..) => Some(Expected::Item(0)),
             Event::Scalar(..) | Event::Alias(_) => None,
             Event::MappingEnd | Event::SequenceEnd => {
                 open.pop();
@@ -168,18 +174,18 @@ fn positions(document: &str) -> Option<HashMap<String, Position>> {
         };
         let mut pointer = String::new();
         match (open.last_mut(), &event) {
-            (Some((outer, Next::Item(index))), _) => {
+            (Some((outer, Expected::Item(index))), _) => {
                 pointer = format!("{outer}/{index}");
                 *index += 1;
             }
-            (Some((outer, next @ Next::Key)), Event::Scalar(name, ..)) => {
+            (Some((outer, expected @ Expected::Key)), Event::Scalar(name, ..)) => {
                 let key = span.byte_range()?;
                 let field = format!("{outer}/{name}");
                 positions.insert(field.clone(), Position { key, value: None });
-                *next = Next::Value(field);
+                *expected = Expected::Value(field);
             }
-            (Some((_, next)), _) => {
-                let Next::Value(field) = std::mem::replace(next, Next::Key) else {
+            (Some((_, expected)), _) => {
+                let Expected::Value(field) = std::mem::replace(expected, Expected::Key) else {
                     return None;
                 };
                 if let Event::Scalar(_, style, ..) = &event {
@@ -189,13 +195,13 @@ fn positions(document: &str) -> Option<HashMap<String, Position>> {
             }
             (None, _) => {}
         }
-        open.extend(inner.map(|next| (pointer, next)));
+        open.extend(expected_inside.map(|expected| (pointer, expected)));
     }
     Some(positions)
 }
 
 /// Returns the YAML manifest of a patch that the migration adds.
-pub(super) fn write(patch: &TalosConfigPatch, namespace: Option<&str>) -> String {
+pub(super) fn patch_manifest(patch: &TalosConfigPatch, namespace: Option<&str>) -> String {
     let mut spec = json!(patch.spec);
     if let Some(fields) = spec.as_object_mut() {
         fields.remove("patch");

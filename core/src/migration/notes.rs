@@ -1,6 +1,6 @@
 //! Writes the notes about the general effects of a migration: new features, reboots and restarts.
 
-use super::generated::{self, KEEP};
+use super::generated::{self, KEEP_NAME_PART};
 use super::report::Report;
 use super::table::{CONTRACT, Part};
 use crate::common::text::{listed, namespace_flag};
@@ -10,18 +10,18 @@ use kube::ResourceExt;
 use std::collections::BTreeSet;
 
 /// Notes which features the new contract switches on, and which `added` patches keep them off.
-pub(super) fn report_switches(added: &[TalosConfigPatch], keep: &[&Part], report: &mut Report) {
-    let names: Vec<_> = added
+pub(super) fn report_new_features(added: &[TalosConfigPatch], keep: &[&Part], report: &mut Report) {
+    let keeping_patches: Vec<_> = added
         .iter()
         .map(ResourceExt::name_any)
-        .filter(|name| name.contains(KEEP))
+        .filter(|name| name.contains(KEEP_NAME_PART))
         .collect();
-    if !names.is_empty() {
-        let switches = generated::switches(keep).join("; ");
-        report.note(format!("contract {CONTRACT} switches on: {switches}"));
+    if !keeping_patches.is_empty() {
+        let features = generated::new_features(keep).join("; ");
+        report.note(format!("contract {CONTRACT} switches on: {features}"));
         report.note(format!(
             "these stay off; to get them, remove their documents from {} later",
-            listed(&names)
+            listed(&keeping_patches)
         ));
     }
     for (part, what) in [
@@ -31,7 +31,7 @@ pub(super) fn report_switches(added: &[TalosConfigPatch], keep: &[&Part], report
         ),
         ("proxy", "kube-proxy reads its settings from a file"),
     ] {
-        if !names.is_empty() && keep.iter().all(|kept| kept.name != part) {
+        if !keeping_patches.is_empty() && keep.iter().all(|kept| kept.name != part) {
             report.note(format!("{what}, unless you add --keep-old {part}"));
         }
     }

@@ -1,10 +1,10 @@
 //! Finds Ichor's objects and their Secrets in files, and plans the edits that migrate them.
 
-use super::manifest::{self, Edit, File, Place};
+use super::manifest::{self, Edit, File, Location};
 use super::outline::{documents, split_marker};
 use super::plan::{Options, Origin, Subject, plan};
 use super::report::Report;
-use super::secrets::{Secrets, Text};
+use super::secrets::{SecretValue, Secrets};
 use super::table::CONTRACT;
 use crate::common::schema::without_empty_metadata;
 use ichor_crds::{GROUP, TalosCluster, TalosConfigPatch, TalosMachine};
@@ -29,24 +29,24 @@ pub(super) fn require_version(added: &TalosConfigPatch, options: &Options, repor
 /// The objects of one cluster.
 #[derive(Default)]
 struct Cluster {
-    object: Option<(Place, TalosCluster)>,
+    object: Option<(Location, TalosCluster)>,
     machines: Vec<TalosMachine>,
     /// The patches, each with its label for messages.
     patches: Vec<(String, TalosConfigPatch)>,
     /// The location of each patch, in the order of `patches`.
-    places: Vec<Place>,
+    locations: Vec<Location>,
 }
 
 /// What changes in one document.
 #[derive(Default)]
-struct Changes {
+struct DocumentChanges {
     edits: Vec<Edit>,
     /// The manifests to insert before the document, so that kubectl applies them first.
     added: Vec<String>,
 }
 
 /// The changes to documents, by the index of the file and the index of the document in it.
-type Edits = BTreeMap<(usize, usize), Changes>;
+type ChangesByDocument = BTreeMap<(usize, usize), DocumentChanges>;
 
 /// The objects in all files.
 #[derive(Default)]
@@ -66,7 +66,7 @@ impl Objects {
             if !text.contains(GROUP) && !text.contains("Secret") {
                 continue;
             }
-            let Some(value) = manifest::value(text) else {
+            let Some(value) = manifest::parse_value(text) else {
                 if !text.contains(GROUP) {
                     continue;
                 }
@@ -84,14 +84,14 @@ impl Objects {
                 .enumerate()
                 .map(|(number, object)| (format!("/items/{number}"), object));
             for (pointer, object) in items.chain([(String::new(), &value)]) {
-                let place = |spec| Place {
+                let location = |pointer| Location {
                     file: index,
                     document,
-                    spec,
+                    pointer,
                 };
                 if object["kind"] == "Secret" {
                     has_objects = true;
-                    self.secrets.add(place(pointer), object);
+                    self.secrets.add(location(pointer), object);
                     continue;
                 }
                 if !object["apiVersion"]
@@ -104,7 +104,7 @@ impl Objects {
                 let kind = object["kind"].as_str().unwrap_or_default();
                 let object_name = object["metadata"]["name"].as_str().unwrap_or_default();
                 let label = format!("{name} ({kind} {object_name})");
-                if let Err(why) = self.add(&label, place(pointer + "/spec"), object) {
+                if let Err(why) = self.add(&label, location(pointer + "/spec"), object) {
                     report.refusals.push(format!("{label}: {why}"));
                 }
             }
@@ -113,7 +113,7 @@ impl Objects {
     }
 
     /// Adds an object to its cluster. The error says why the object cannot be migrated.
-    fn add(&mut self, label: &str, place: Place, object: &Value) -> Result<(), &'static str> {
+    fn add(&mut self, label: &str, location: Location, object: &Value) -> Result<(), &'static str> {
         const TWICE: &str =
             "it occurs twice; move the files of each cluster or overlay by themselves";
         if object.get("sops").is_some() {
@@ -123,14 +123,14 @@ impl Objects {
         }
         match object["kind"].as_str().unwrap_or_default() {
             "TalosCluster" => {
-                let cluster: TalosCluster = typed(object)?;
-                let known = &mut self.clusters.entry(cluster.name_any()).or_default().object;
-                if known.replace((place, cluster)).is_some() {
+                let cluster: TalosCluster = deserialize_object(object)?;
+                let existing = &mut self.clusters.entry(cluster.name_any()).or_default().object;
+                if existing.replace((location, cluster)).is_some() {
                     return Err(TWICE);
                 }
             }
             "TalosMachine" => {
-                let machine: TalosMachine = typed(object)?;
+                let machine: TalosMachine = deserialize_object(object)?;
                 let cluster = machine.spec.cluster_ref.clone();
                 if let Some(cluster) = cluster
                     && machine.is_approved()
@@ -143,7 +143,7 @@ impl Objects {
                 }
             }
             "TalosConfigPatch" => {
-                let patch: TalosConfigPatch = typed(object)?;
+                let patch: TalosConfigPatch = deserialize_object(object)?;
                 let cluster = self
                     .clusters
                     .entry(patch.spec.cluster_ref.name.clone())
@@ -151,12 +151,12 @@ impl Objects {
                 if cluster
                     .patches
                     .iter()
-                    .any(|(_, known)| known.metadata.name == patch.metadata.name)
+                    .any(|(_, existing)| existing.metadata.name == patch.metadata.name)
                 {
                     return Err(TWICE);
                 }
                 cluster.patches.push((label.to_owned(), patch));
-                cluster.places.push(place);
+                cluster.locations.push(location);
             }
             _ => {}
         }
@@ -171,22 +171,20 @@ impl Objects {
         options: &Options,
         report: &mut Report,
     ) -> Vec<(usize, File)> {
-        let mut changes = Edits::new();
+        let mut changes = ChangesByDocument::new();
         // For each patch in a Secret: its label, the value in the Secret, and its new text.
         let mut rewritten = Vec::new();
         for (name, mut cluster) in self.clusters {
             let texts = cluster.read_secrets(&self.secrets, report);
             let new = cluster.plan(&name, options, report, &mut changes);
             rewritten.extend(texts.into_iter().filter_map(|(index, text)| {
-                Some((
-                    cluster.patches[index].0.clone(),
-                    text,
-                    new.get(&index)?.clone(),
-                ))
+                let (label, _) = &cluster.patches[index];
+                Some((label.clone(), text, new.get(&index)?.clone()))
             }));
         }
         for (label, text, new) in &rewritten {
-            let is_same_key = |other: &Text| other.place == text.place && other.key == text.key;
+            let is_same_key =
+                |other: &SecretValue| other.location == text.location && other.key == text.key;
             if rewritten
                 .iter()
                 .any(|(_, other, other_new)| is_same_key(other) && other_new != new)
@@ -194,15 +192,15 @@ impl Objects {
                 report.refusals.push(format!(
                     "{label}: another patch needs another new text in the same Secret; give each patch a key of its own"
                 ));
-            } else if *new != text.saved.text() {
-                add_edit(&mut changes, &text.place, &text.key, text.encode(new));
+            } else if *new != text.content.text() {
+                add_edit(&mut changes, &text.location, &text.key, text.encode(new));
             }
         }
-        for file in self.secrets.files() {
+        for file in self.secrets.file_indices() {
             let path = files[file].path.display();
             let is_changed = rewritten
                 .iter()
-                .any(|(_, text, new)| text.place.file == file && *new != text.saved.text());
+                .any(|(_, text, new)| text.location.file == file && *new != text.content.text());
             report.warn(if is_changed {
                 format!("a Secret in {path} changes, and is NOT ENCRYPTED. Encrypt the file before you commit, and replace any older encrypted copy")
             } else {
@@ -232,13 +230,13 @@ impl Objects {
     }
 }
 
-fn add_edit(changes: &mut Edits, place: &Place, field: &str, value: Value) {
+fn add_edit(changes: &mut ChangesByDocument, location: &Location, field: &str, value: Value) {
     let edits = &mut changes
-        .entry((place.file, place.document))
+        .entry((location.file, location.document))
         .or_default()
         .edits;
     let edit = Edit {
-        spec: place.spec.clone(),
+        pointer: location.pointer.clone(),
         field: field.to_owned(),
         value,
     };
@@ -251,11 +249,16 @@ fn add_edit(changes: &mut Edits, place: &Place, field: &str, value: Value) {
 impl Cluster {
     /// Fills in the text of each patch that is stored in a Secret. Returns the Secret's value from
     /// every copy of that Secret, each with the index of the patch.
-    fn read_secrets(&mut self, secrets: &Secrets, report: &mut Report) -> Vec<(usize, Text)> {
+    fn read_secrets(
+        &mut self,
+        secrets: &Secrets,
+        report: &mut Report,
+    ) -> Vec<(usize, SecretValue)> {
         let mut all = Vec::new();
         for (index, (label, patch)) in self.patches.iter_mut().enumerate() {
-            let copies = secrets.texts(patch);
-            let mut texts: BTreeSet<String> = copies.iter().map(|copy| copy.saved.text()).collect();
+            let copies = secrets.values_for(patch);
+            let mut texts: BTreeSet<String> =
+                copies.iter().map(|copy| copy.content.text()).collect();
             if let Some(text) = texts.pop_first() {
                 patch.spec.patch = text;
             }
@@ -276,13 +279,13 @@ impl Cluster {
         name: &str,
         options: &Options,
         report: &mut Report,
-        changes: &mut Edits,
+        changes: &mut ChangesByDocument,
     ) -> BTreeMap<usize, String> {
         let mut for_secrets = BTreeMap::new();
         let cluster = self.object.as_ref().map(|(_, cluster)| cluster);
-        let cluster_place = self.object.as_ref().map(|(place, _)| place);
+        let cluster_location = self.object.as_ref().map(|(location, _)| location);
         // New patches are inserted before the TalosCluster, or else before the first patch.
-        let Some(first) = cluster_place.or(self.places.first()) else {
+        let Some(first) = cluster_location.or(self.locations.first()) else {
             return for_secrets;
         };
         let subject = Subject {
@@ -294,25 +297,26 @@ impl Cluster {
         };
         let plan = plan(&subject, options, report);
         for change in plan.changes {
-            let place = &self.places[change.index];
-            let spec = &self.patches[change.index].1.spec;
-            add_edit(changes, place, "contract", CONTRACT.into());
+            let location = &self.locations[change.index];
+            let (_, patch) = &self.patches[change.index];
+            let spec = &patch.spec;
+            add_edit(changes, location, "contract", CONTRACT.into());
             if spec.secret_ref.is_some() {
                 for_secrets.insert(change.index, change.text);
             } else if change.text != spec.patch {
-                add_edit(changes, place, "patch", change.text.into());
+                add_edit(changes, location, "patch", change.text.into());
             }
         }
-        if let Some(patches) = plan.raises_contract {
+        if let Some(patch_count) = plan.raises_contract {
             add_edit(changes, first, "versionContract", CONTRACT.into());
-            add_edit(changes, first, "contractPatches", patches.into());
+            add_edit(changes, first, "contractPatches", patch_count.into());
         }
         let namespace = cluster
             .map(|cluster| &cluster.metadata)
             .or(self.patches.first().map(|(_, patch)| &patch.metadata))
             .and_then(|metadata| metadata.namespace.as_deref());
         for patch in &plan.added {
-            let text = manifest::write(patch, namespace);
+            let text = manifest::patch_manifest(patch, namespace);
             changes
                 .entry((first.file, first.document))
                 .or_default()
@@ -327,22 +331,23 @@ impl Cluster {
     }
 }
 
-impl Changes {
+impl DocumentChanges {
     /// Returns the edited document after the added manifests; `None` if it cannot be edited safely.
     fn apply(&self, document: &str) -> Option<String> {
         let edited = manifest::edit(document, &self.edits)?;
-        let has_marker = !split_marker(document).0.is_empty();
-        let [before, after] = if has_marker {
-            ["---\n", ""]
-        } else {
+        let (marker, _) = split_marker(document);
+        // Separate the added manifests with `---`, in the style of the document that follows them.
+        let [before, after] = if marker.is_empty() {
             ["", "---\n"]
+        } else {
+            ["---\n", ""]
         };
         let added = self.added.iter().flat_map(|object| [before, object, after]);
         Some(added.collect::<String>() + &edited)
     }
 }
 
-fn typed<K: DeserializeOwned>(object: &Value) -> Result<K, &'static str> {
+fn deserialize_object<K: DeserializeOwned>(object: &Value) -> Result<K, &'static str> {
     K::deserialize(without_empty_metadata(object.clone())).or(Err(
         "it is incomplete or has a wrong field; ichor config validate shows which",
     ))

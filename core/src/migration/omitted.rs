@@ -9,11 +9,11 @@ use super::report::Report;
 use serde_json::Value;
 use std::collections::BTreeSet;
 
-/// The settings that the new format always sets. Each has a warning if a machine may depend on the
-/// setting's absence.
+/// The settings that the new format always sets, each with the warning to show if it changes. A
+/// setting without a warning is only listed in a note, because no machine depends on its absence.
 #[rustfmt::skip]
 const FORCED: [(&str, Option<&str>); 6] = [
-    (command_line::SETTING, Some(command_line::WARNING)),
+    (command_line::UKI_SETTING, Some(command_line::UKI_WARNING)),
     (READS_MANIFESTS, Some(
         "machine.kubelet.disableManifestsDirectory becomes true where a patch deletes it. The kubelet restarts, and no longer runs the Pods in \
          /etc/kubernetes/manifests. If it has any, declare them in machine.pods, or add --keep-old kubelet"
@@ -41,7 +41,7 @@ pub(super) fn is_forced(key: &str, old: &Settings) -> bool {
 /// Reports the settings that the contract itself changes.
 pub(super) fn report(mut changed: BTreeSet<String>, report: &mut Report) {
     report.has_exceptions |= !changed.is_empty();
-    report.changes_command_line |= changed.contains(command_line::SETTING);
+    report.changes_command_line |= changed.contains(command_line::UKI_SETTING);
     for (setting, warning) in FORCED {
         if let Some(warning) = warning
             && changed.remove(setting)

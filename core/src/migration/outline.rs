@@ -1,9 +1,10 @@
 //! Splits YAML into documents, fields and list items, and keeps their exact text and comments.
 //!
 //! A YAML parser would lose the comments, and may reject a `${VARIABLE}`. If a wrong split changes
-//! the meaning of a patch, the proof detects it.
+//! the meaning of a patch, the migration notices, because it compares the settings of each machine
+//! before and after.
 
-use super::variables::blanked;
+use super::variables::mask_variables;
 use serde_json::Value;
 use serde_saphyr::granit_parser::{Event, Parser, Span};
 use std::ops::Range;
@@ -52,11 +53,11 @@ impl Block {
     pub fn parse(text: &str) -> Option<Self> {
         let first = text
             .lines()
-            .find(|line| !is_filler(line))
+            .find(|line| !is_blank_or_comment(line))
             .unwrap_or_default();
         let indent = indent_of(first);
         if first.trim_start().starts_with(['{', '[']) {
-            return Self::parse(&unfold(text, indent)?);
+            return Self::parse(&flow_to_block(text, indent)?);
         }
         let mut entries = Vec::<Entry>::new();
         // Comments and empty lines. The next line with content decides which entry gets them.
@@ -68,7 +69,7 @@ impl Block {
                     last.text.push_str(&std::mem::take(&mut pending));
                     last.text.push_str(line);
                 }
-                _ if is_filler(line) => pending.push_str(line),
+                _ if is_blank_or_comment(line) => pending.push_str(line),
                 _ => entries.push(Entry::start(line, std::mem::take(&mut pending))?),
             }
         }
@@ -116,20 +117,20 @@ impl Entry {
     }
 
     /// Returns the rest of the first line, after the colon or the dash.
-    fn inline(&self) -> &str {
+    fn rest_of_first_line(&self) -> &str {
         let rest = &self.text[self.value_at..];
         rest.lines().next().unwrap_or_default().trim()
     }
 
     /// Returns the comment after a key whose value starts on the next line.
     pub fn comment(&self) -> Option<&str> {
-        Some(self.inline()).filter(|rest| self.key.is_some() && rest.starts_with('#'))
+        Some(self.rest_of_first_line()).filter(|rest| self.key.is_some() && rest.starts_with('#'))
     }
 
     /// Returns the first line without any value on it: the key, and the comment after the key.
-    pub fn head(&self) -> &str {
-        let end = match self.inline() {
-            inline if is_filler(inline) => self.text.find('\n').unwrap_or(self.value_at),
+    pub fn key_line(&self) -> &str {
+        let end = match self.rest_of_first_line() {
+            inline if is_blank_or_comment(inline) => self.text.find('\n').unwrap_or(self.value_at),
             _ => self.value_at,
         };
         &self.text[..end]
@@ -141,8 +142,10 @@ impl Entry {
         let rest = &self.text[self.value_at..];
         match &self.key {
             None => Block::parse(&(" ".repeat(self.value_at) + rest)),
-            Some(_) if is_filler(self.inline()) => Block::parse(rest.split_once('\n')?.1),
-            Some(_) if self.inline().starts_with(['{', '[']) => {
+            Some(_) if is_blank_or_comment(self.rest_of_first_line()) => {
+                Block::parse(rest.split_once('\n')?.1)
+            }
+            Some(_) if self.rest_of_first_line().starts_with(['{', '[']) => {
                 Block::parse(&(" ".repeat(self.indent + 2) + rest.trim_start()))
             }
             Some(_) => self.value()?.is_null().then(|| Block::parse(""))?,
@@ -151,9 +154,10 @@ impl Entry {
 
     /// Parses the entry's value; `None` if it cannot be parsed without the rest of the document.
     pub fn value(&self) -> Option<Value> {
-        let text = self.with_start(if self.key.is_some() { "it:" } else { "-" });
+        // Use a fixed key, so that the value can be found in the parsed map.
+        let text = self.with_key_replaced(if self.key.is_some() { "it:" } else { "-" });
         let read = |text: &str| serde_saphyr::from_str::<Value>(text).ok();
-        match read(&text).or_else(|| read(&blanked(&text)))? {
+        match read(&text).or_else(|| read(&mask_variables(&text)))? {
             Value::Object(mut fields) => fields.remove("it"),
             Value::Array(mut items) => items.pop(),
             _ => None,
@@ -170,7 +174,7 @@ impl Entry {
 
     /// Returns the entry's unindented lines, with `start` instead of the key and colon, or the
     /// dash.
-    pub fn with_start(&self, start: &str) -> String {
+    pub fn with_key_replaced(&self, start: &str) -> String {
         let lines = outdent(&self.text, self.indent);
         start.to_owned() + &lines[self.value_at - self.indent..]
     }
@@ -182,7 +186,7 @@ impl Entry {
 }
 
 /// Converts a map or list from flow style to block style. The values keep their text.
-fn unfold(text: &str, indent: usize) -> Option<String> {
+fn flow_to_block(text: &str, indent: usize) -> Option<String> {
     let Flow {
         is_map,
         parts,
@@ -202,7 +206,7 @@ fn unfold(text: &str, indent: usize) -> Option<String> {
         end = value.end;
     }
     let after = text.get(rest_at..)?;
-    if !after.lines().all(is_filler) {
+    if !after.lines().all(is_blank_or_comment) {
         return None;
     }
     block.push_str(&comments_in(text.get(end..)?));
@@ -220,11 +224,11 @@ struct Flow {
 
 /// Finds the parts of the outermost map or list in a text in flow style.
 fn parse_flow(text: &str) -> Option<Flow> {
-    let blanked = blanked(text);
+    let masked = mask_variables(text);
     let mut is_map = false;
     let mut parts = Vec::<Range<usize>>::new();
     let mut depth = 0;
-    for next in Parser::new_from_str(&blanked) {
+    for next in Parser::new_from_str(&masked) {
         let (event, span) = next.ok()?;
         match event {
             Event::MappingStart(..) | Event::SequenceStart(..) => {
@@ -271,7 +275,7 @@ fn is_item(content: &str) -> bool {
 }
 
 /// Whether a line is empty, a comment, or the end of a document.
-pub(super) fn is_filler(line: &str) -> bool {
+pub(super) fn is_blank_or_comment(line: &str) -> bool {
     matches!(line.trim(), "" | "...") || line.trim_start().starts_with('#')
 }
 

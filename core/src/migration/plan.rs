@@ -1,14 +1,15 @@
 //! Plans the migration of the patches of one cluster.
 //!
-//! It adds the patches that keep the old behaviour, rewrites the existing patches, proves that
-//! every machine keeps its settings, and reports the result.
+//! The planner adds patches that keep the old behaviour, and rewrites the existing patches for
+//! contract v1.14. It then proves that every machine keeps its settings, by rendering the machine
+//! before and after, and reports the result.
 
-use super::generated::{self, KEEP, OldBehaviour, TARGET_MAX};
+use super::generated::{self, KEEP_NAME_PART, OldBehaviour, TARGET_MAX};
 use super::proof::{self, Case, Pair, Prover};
 use super::report::Report;
 use super::rewrite::{
-    NamedDocument, Rewritten, SINGLE_DELETIONS, Usage, has_new_format, keeps, named_documents,
-    rewrite,
+    NamedDocument, Rewritten, SINGLE_DELETIONS, Usage, has_new_format, keeps_in_old_format,
+    named_documents, rewrite,
 };
 use super::scenes::SceneRenderer;
 use super::table::{CONTRACT, PARTS, Part};
@@ -29,13 +30,15 @@ const FAILURES_MAX: usize = 20;
 /// The user's choices for a migration.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// The old contract, unless the cluster has moved. For plain files, the default is v1.13.
+    /// The contract from which the patches are migrated (`--from`). It is ignored if the
+    /// TalosCluster names an older contract than v1.14 in `spec.versionContract`. The default is
+    /// the contract of the cluster, or v1.13 if the cluster is unknown or already has v1.14.
     pub from: Option<String>,
     /// The parts that stay in the old format.
     pub keep_old: Vec<&'static Part>,
     /// The role of the machines that get plain files; `None` for both.
     pub role: Option<MachineRole>,
-    /// The version of Kubernetes, unless the cluster has moved.
+    /// The version of Kubernetes to assume if the TalosCluster is unknown.
     pub kubernetes_version: Option<String>,
 }
 
@@ -123,30 +126,31 @@ pub fn plan(subject: &Subject<'_>, options: &Options, report: &mut Report) -> Pl
         report,
         refused: BTreeSet::new(),
         pairs: Vec::new(),
-        owners: Vec::new(),
+        pair_origins: Vec::new(),
     };
-    let examples = planner.examples();
+    let examples = planner.example_machines();
     let mut added = planner.generate_patches(from);
-    let mut moves = planner.rewrite_all(
+    let mut rewritten_patches = planner.rewrite_all(
         &added,
         &SceneRenderer::new(subject.patches, subject.machines, &prover, &examples),
     );
-    let is_done =
-        has_new_contract && planner.refused.is_empty() && !moves.iter().any(MovedPatch::is_change);
+    let is_done = has_new_contract
+        && planner.refused.is_empty()
+        && !rewritten_patches.iter().any(RewrittenPatch::is_change);
     if is_done {
         return Plan {
-            changes: planner.collect_changes(moves),
+            changes: planner.collect_changes(rewritten_patches),
             ..Plan::default()
         };
     }
     let delayed = planner.prove(&examples);
-    planner.remove_repeated_deletions(&mut moves);
+    planner.remove_repeated_deletions(&mut rewritten_patches);
     added.extend(
-        moves
+        rewritten_patches
             .iter_mut()
-            .flat_map(|migrated| std::mem::take(&mut migrated.beside)),
+            .flat_map(|migrated| std::mem::take(&mut migrated.targeted)),
     );
-    let changes = planner.collect_changes(moves);
+    let changes = planner.collect_changes(rewritten_patches);
     let existing: HashSet<_> = subject
         .patches
         .iter()
@@ -156,14 +160,14 @@ pub fn plan(subject: &Subject<'_>, options: &Options, report: &mut Report) -> Pl
     if has_new_contract && options.from.is_none() {
         // The machines may already use the features that the new contract switches on, so do not
         // add the patches that switch them off.
-        added.retain(|patch| !patch.name_any().contains(KEEP));
+        added.retain(|patch| !patch.name_any().contains(KEEP_NAME_PART));
         planner.report.note(format!(
             "cluster {} has contract {CONTRACT} already, so nothing is switched off. If its machines still run an older one, add --from",
             subject.name
         ));
     }
     planner.report_added(&added);
-    notes::report_switches(&added, &planner.keep, planner.report);
+    notes::report_new_features(&added, &planner.keep, planner.report);
     if !has_new_contract || options.from.is_some() {
         if planner.report.refusals.is_empty() {
             notes::report_reboots(&delayed, planner.report);
@@ -190,7 +194,7 @@ pub fn plan(subject: &Subject<'_>, options: &Options, report: &mut Report) -> Pl
 fn kept_parts(subject: &Subject<'_>, options: &Options) -> Vec<&'static Part> {
     let is_kept = |part: &&'static Part| {
         let mut texts = subject.patches.iter().map(|(_, patch)| &patch.spec.patch);
-        options.keep_old.contains(part) || texts.any(|text| keeps(text, part))
+        options.keep_old.contains(part) || texts.any(|text| keeps_in_old_format(text, part))
     };
     PARTS.iter().filter(is_kept).collect()
 }
@@ -209,15 +213,15 @@ fn example_cluster(options: &Options) -> Option<TalosCluster> {
 }
 
 /// A patch that was written for the old contract, with its rewritten text.
-struct MovedPatch<'a> {
+struct RewrittenPatch<'a> {
     index: usize,
     object: &'a TalosConfigPatch,
     rewritten: Rewritten,
     /// The new patches with the lines that only some of its machines need.
-    beside: Vec<TalosConfigPatch>,
+    targeted: Vec<TalosConfigPatch>,
 }
 
-impl MovedPatch<'_> {
+impl RewrittenPatch<'_> {
     /// Whether the object must be updated, because its text changes or it names an old contract.
     fn is_change(&self) -> bool {
         let spec = &self.object.spec;
@@ -238,10 +242,11 @@ struct Planner<'a, 'r> {
     report: &'r mut Report,
     /// The indices of the patches that cannot be migrated.
     refused: BTreeSet<usize>,
-    /// The patches to prove.
+    /// The patches in the old and the new format, from which the proof renders the machines.
     pairs: Vec<Pair>,
-    /// For each pair, the index of the patch from which it comes.
-    owners: Vec<Option<usize>>,
+    /// For each entry of `pairs`, the index of its original in [`Subject::patches`]. It is `None`
+    /// for a patch that the migration adds before all others.
+    pair_origins: Vec<Option<usize>>,
 }
 
 impl<'a> Planner<'a, '_> {
@@ -255,14 +260,15 @@ impl<'a> Planner<'a, '_> {
 
     fn refuse(&mut self, index: usize, why: &str) {
         self.refused.insert(index);
-        let text = format!("{}: {why}", self.subject.patches[index].0);
+        let (label, _) = &self.subject.patches[index];
+        let text = format!("{label}: {why}");
         if !self.report.refusals.contains(&text) {
             self.report.refusals.push(text);
         }
     }
 
     /// Returns an example machine of each role that gets the patches.
-    fn examples(&self) -> Vec<TalosMachine> {
+    fn example_machines(&self) -> Vec<TalosMachine> {
         let only = if self.usage() == Usage::Object {
             None
         } else {
@@ -271,13 +277,13 @@ impl<'a> Planner<'a, '_> {
         [MachineRole::ControlPlane, MachineRole::Worker]
             .into_iter()
             .filter(|role| only.is_none_or(|only| only == *role))
-            .filter_map(proof::example)
+            .filter_map(proof::example_machine)
             .collect()
     }
 
-    fn add_pair(&mut self, pair: Pair, owner: Option<usize>) {
+    fn add_pair(&mut self, pair: Pair, origin_index: Option<usize>) {
         self.pairs.push(pair);
-        self.owners.push(owner);
+        self.pair_origins.push(origin_index);
     }
 
     /// Rewrites the patches in the order in which they are applied, because the new text of a patch
@@ -286,7 +292,7 @@ impl<'a> Planner<'a, '_> {
         &mut self,
         added: &[TalosConfigPatch],
         renderer: &SceneRenderer<'_>,
-    ) -> Vec<MovedPatch<'a>> {
+    ) -> Vec<RewrittenPatch<'a>> {
         for object in added {
             if let Ok(patch) = Patch::parse(&object.spec.patch) {
                 self.add_pair(Pair::new(object, None, patch), None);
@@ -295,15 +301,15 @@ impl<'a> Planner<'a, '_> {
         let patches = self.subject.patches;
         let mut order: Vec<usize> = (0..patches.len()).collect();
         order.sort_by_key(|index| {
-            let object = &patches[*index].1;
+            let (_, object) = &patches[*index];
             (object.spec.priority, &object.metadata.name)
         });
-        let mut moves: Vec<_> = order
+        let mut rewritten_patches: Vec<_> = order
             .into_iter()
             .filter_map(|index| self.rewrite_patch(index, renderer))
             .collect();
-        moves.sort_by_key(|migrated| migrated.index);
-        moves
+        rewritten_patches.sort_by_key(|migrated| migrated.index);
+        rewritten_patches
     }
 
     /// Rewrites a patch, and queues it for the proof. Returns `None` if the patch is refused, is in
@@ -312,7 +318,7 @@ impl<'a> Planner<'a, '_> {
         &mut self,
         index: usize,
         renderer: &SceneRenderer<'_>,
-    ) -> Option<MovedPatch<'a>> {
+    ) -> Option<RewrittenPatch<'a>> {
         let (label, object) = &self.subject.patches[index];
         let spec = &object.spec;
         let documents = named_documents(&spec.patch);
@@ -344,7 +350,7 @@ impl<'a> Planner<'a, '_> {
             }
             return None;
         }
-        let is_same = rewritten.text == spec.patch;
+        let is_unchanged = rewritten.text == spec.patch;
         let mut whole = rewritten.text.clone();
         if let Some(text) = &rewritten.for_control_planes {
             whole.extend(["\n---\n", text.as_str()]);
@@ -355,8 +361,8 @@ impl<'a> Planner<'a, '_> {
                 vec![format!("it is not a valid patch: {}", error.without_names())]
             }
             _ if !rewritten.refusals.is_empty() => rewritten.refusals.clone(),
-            Err(ParseError { error, .. }) => vec![unreadable(error)],
-            Ok(_) if !is_same && spec.secret_ref.is_some() && self.subject.origin == Origin::Stored => vec![
+            Err(ParseError { error, .. }) => vec![invalid_result_refusal(error)],
+            Ok(_) if !is_unchanged && spec.secret_ref.is_some() && self.subject.origin == Origin::Stored => vec![
                 "its text is in a Secret; save that as a file, move it with --role controlplane, put it back, and set spec.contract of the patch".to_owned(),
             ],
             Ok(_) => Vec::new(),
@@ -368,12 +374,14 @@ impl<'a> Planner<'a, '_> {
             return None;
         }
         let PatchPair { before, after } = parsed.ok()?;
-        let is_new = is_same && spec.contract.is_none() && has_new_format(&spec.patch);
-        if self.has_old_contract || !is_new {
+        let is_already_new = is_unchanged && spec.contract.is_none() && has_new_format(&spec.patch);
+        // A patch in the new format has no earlier effect to compare, unless the cluster is known
+        // to apply it under an old contract.
+        if self.has_old_contract || !is_already_new {
             self.add_pair(Pair::new(object, Some(before), after), Some(index));
         }
-        let beside = generated::beside(object, &rewritten.beside);
-        for other in &beside {
+        let targeted = generated::targeted_patches(object, &rewritten.targeted);
+        for other in &targeted {
             // The new patch did not exist before, which is the same as an empty patch.
             match variables::parse(
                 "machine: {}",
@@ -383,21 +391,23 @@ impl<'a> Planner<'a, '_> {
                 Ok(PatchPair { before, after }) => {
                     self.add_pair(Pair::new(other, Some(before), after), Some(index));
                 }
-                Err(ParseError { error, .. }) => self.refuse(index, &unreadable(&error)),
+                Err(ParseError { error, .. }) => {
+                    self.refuse(index, &invalid_result_refusal(&error));
+                }
             }
         }
-        Some(MovedPatch {
+        Some(RewrittenPatch {
             index,
             object,
             rewritten,
-            beside,
+            targeted,
         })
     }
 
     /// Reports a patch whose Secret cannot be read as an obstacle. If the patch has the old format,
     /// its machines would get no configuration at all under the new contract.
     fn report_unread(&mut self, label: &str) {
-        let first_way = match self.subject.origin {
+        let first_remedy = match self.subject.origin {
             Origin::Files => {
                 "decrypt the file of its Secret in place, migrate with that file among the paths, and encrypt it again"
             }
@@ -405,7 +415,7 @@ impl<'a> Planner<'a, '_> {
         };
         self.report.unread.push(format!("{label} is in a Secret"));
         self.report.obstacles.push(format!(
-            "{label} may have the old format, and its Secret is encrypted, missing, or lacks its key. Either {first_way}; or convert that patch by hand, and set its spec.contract: {CONTRACT}"
+            "{label} may have the old format, and its Secret is encrypted, missing, or lacks its key. Either {first_remedy}; or convert that patch by hand, and set its spec.contract: {CONTRACT}"
         ));
     }
 
@@ -413,7 +423,7 @@ impl<'a> Planner<'a, '_> {
     /// format.
     fn generate_patches(&self, from: &str) -> Vec<TalosConfigPatch> {
         let object = |name: &str, text, role, machines| {
-            generated::object(self.subject.name, name, text, role, machines)
+            generated::new_patch(self.subject.name, name, text, role, machines)
         };
         let control_planes = Some(MachineRole::ControlPlane);
         let OldBehaviour {
@@ -438,10 +448,10 @@ impl<'a> Planner<'a, '_> {
                 None
             };
             let fields = |machine: &TalosMachine| {
-                let config = self.prover.before(machine, &[]).ok()?;
-                Some(generated::fields_of(part, &config))
+                let config = self.prover.render_before(machine, &[]).ok()?;
+                Some(generated::old_fields_of(part, &config))
             };
-            let common = proof::example(MachineRole::ControlPlane)
+            let common = proof::example_machine(MachineRole::ControlPlane)
                 .and_then(|machine| fields(&machine))
                 .unwrap_or_default();
             let suffix = if role.is_some() && self.usage() == Usage::SharedFile {
@@ -452,7 +462,7 @@ impl<'a> Planner<'a, '_> {
             let name = format!("old-{}{suffix}", part.name);
             added.push(object(
                 &name,
-                generated::old_format(part, &common),
+                generated::old_format_patch(part, &common),
                 role,
                 Vec::new(),
             ));
@@ -463,7 +473,7 @@ impl<'a> Planner<'a, '_> {
                 let mut extra = fields(group.machine).unwrap_or_default();
                 extra.retain(|key, value| common.get(key) != Some(value));
                 if !extra.is_empty() {
-                    let names = machines_by_text.entry(generated::old_format(part, &extra));
+                    let names = machines_by_text.entry(generated::old_format_patch(part, &extra));
                     names.or_default().extend(group.names.iter().cloned());
                 }
             }
@@ -494,12 +504,12 @@ impl<'a> Planner<'a, '_> {
             match self.prover.prove(machine, &pairs, &indices) {
                 Ok(settings) => {
                     changed.extend(settings);
-                    delayed.extend(self.prover.delayed(machine, &pairs, &indices));
+                    delayed.extend(self.prover.delayed_sections(machine, &pairs, &indices));
                 }
                 Err(failure) => {
                     let specs = patches.iter().map(|(_, patch)| &patch.spec);
                     let text = concealed(specs).message(&failure.text);
-                    match failure.patch.and_then(|pair| self.owners[pair]) {
+                    match failure.patch.and_then(|pair| self.pair_origins[pair]) {
                         Some(index) => self.refuse(index, &text),
                         None => self
                             .report
@@ -527,7 +537,7 @@ impl<'a> Planner<'a, '_> {
     /// Keeps each deletion of a default only in the first plain file that has it, because talosctl
     /// fails on a second deletion. TalosConfigPatches need no such care: Ichor skips the
     /// repetition.
-    fn remove_repeated_deletions(&mut self, moves: &mut [MovedPatch<'_>]) {
+    fn remove_repeated_deletions(&mut self, rewritten_patches: &mut [RewrittenPatch<'_>]) {
         if self.usage() == Usage::Object {
             return;
         }
@@ -536,11 +546,11 @@ impl<'a> Planner<'a, '_> {
             let mut patches = self.subject.patches.iter();
             let written = patches.find(|(_, patch)| patch.spec.patch.contains(deletion.trim_end()));
             let mut earliest = written.map(|(label, _)| label.as_str());
-            for migrated in moves
+            for migrated in rewritten_patches
                 .iter_mut()
                 .filter(|migrated| !migrated.object.spec.patch.contains(deletion.trim_end()))
             {
-                let label = self.subject.patches[migrated.index].0.as_str();
+                let (label, _) = &self.subject.patches[migrated.index];
                 let rewritten = &mut migrated.rewritten;
                 let mut texts =
                     std::iter::once(&mut rewritten.text).chain(&mut rewritten.for_control_planes);
@@ -549,7 +559,7 @@ impl<'a> Planner<'a, '_> {
                     continue;
                 };
                 let Some(first) = earliest else {
-                    earliest = Some(label);
+                    earliest = Some(label.as_str());
                     continue;
                 };
                 *text = without_deletion(text, deletion, &format!("# {first} has this deletion."));
@@ -561,8 +571,8 @@ impl<'a> Planner<'a, '_> {
     }
 
     /// Counts each patch in the report, and adds its diff. Returns the patches that change.
-    fn collect_changes(&mut self, mut moves: Vec<MovedPatch<'_>>) -> Vec<Change> {
-        moves.retain(|migrated| !self.refused.contains(&migrated.index));
+    fn collect_changes(&mut self, mut rewritten_patches: Vec<RewrittenPatch<'_>>) -> Vec<Change> {
+        rewritten_patches.retain(|migrated| !self.refused.contains(&migrated.index));
         self.report.refused += self.refused.len();
         let is_object = self.usage() == Usage::Object;
         let suffix = if is_object {
@@ -572,7 +582,7 @@ impl<'a> Planner<'a, '_> {
         };
         let mut changes = Vec::new();
         let mut staying = BTreeSet::new();
-        for mut migrated in moves {
+        for mut migrated in rewritten_patches {
             staying.append(&mut migrated.rewritten.staying);
             let is_change = migrated.is_change();
             if !migrated.rewritten.kept.is_empty() {
@@ -582,12 +592,13 @@ impl<'a> Planner<'a, '_> {
             } else {
                 self.report.unchanged += 1;
             }
-            let label = &self.subject.patches[migrated.index].0;
+            let (label, _) = &self.subject.patches[migrated.index];
             let spec = &migrated.object.spec;
             // A patch in a Secret gets `spec.contract` even if its text is unchanged. After the
             // Secret is encrypted again, only that field shows that the patch was checked.
-            let is_checked = spec.secret_ref.is_some() && self.subject.origin == Origin::Files;
-            if !is_change && !is_checked {
+            let needs_contract_mark =
+                spec.secret_ref.is_some() && self.subject.origin == Origin::Files;
+            if !is_change && !needs_contract_mark {
                 continue;
             }
             if spec.secret_ref.is_some() {
@@ -660,7 +671,7 @@ fn sets_document_of(documents: &[NamedDocument], part: &Part) -> bool {
 }
 
 /// Returns the refusal for a patch whose rewritten text is invalid.
-fn unreadable(error: &Error) -> String {
+fn invalid_result_refusal(error: &Error) -> String {
     format!(
         "write out anchors and aliases (&name and *name), and set at most one of disk and diskSelector. Otherwise the result is not valid: in it, {}",
         error.without_names()

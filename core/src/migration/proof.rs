@@ -1,6 +1,9 @@
-//! Renders machines under both contracts, and compares their settings.
+//! Proves that a migration to contract v1.14 changes no setting that a patch makes.
+//!
+//! Each machine is rendered twice: under the old contract with the old patches, and under the new
+//! contract with the rewritten patches. The settings of both configurations are then compared.
 
-use super::effective::{AUTOMATIC_NAME, BY_ADDRESS, ISSUER, Settings, differing, settings};
+use super::effective::{AUTOMATIC_NAME, BY_ADDRESS, ISSUER, Settings, differing_names, settings};
 use super::omitted;
 use super::table::{self, CONTRACT, Fate, TABLE};
 use crate::MachineExt as _;
@@ -41,7 +44,7 @@ impl Pair {
     }
 }
 
-/// Machines with the same [`shape`], on which any patch has the same effect.
+/// Machines with the same [`similarity_key`], on which any patch has the same effect.
 pub(super) struct Group<'a> {
     /// The machine that represents the group.
     pub machine: &'a TalosMachine,
@@ -73,11 +76,11 @@ pub(super) struct Prover {
     has_machines: bool,
 }
 
-/// Groups machines by their [`shape`].
+/// Groups machines by their [`similarity_key`].
 pub(super) fn groups(machines: &[TalosMachine]) -> Vec<Group<'_>> {
     let mut groups = BTreeMap::<String, Group<'_>>::new();
     for machine in machines {
-        let group = groups.entry(shape(machine)).or_insert(Group {
+        let group = groups.entry(similarity_key(machine)).or_insert(Group {
             machine,
             names: Vec::new(),
         });
@@ -90,7 +93,7 @@ pub(super) fn groups(machines: &[TalosMachine]) -> Vec<Group<'_>> {
 ///
 /// The values of host names, addresses, disks and labels are left out. A patch either replaces such
 /// a value or leaves it alone, whatever the value is.
-pub(super) fn shape(machine: &TalosMachine) -> String {
+pub(super) fn similarity_key(machine: &TalosMachine) -> String {
     let spec = &machine.spec;
     let has_selector = spec.install.as_ref().map(|install| install.disk.is_none());
     let optional = (
@@ -112,13 +115,13 @@ pub(super) fn shape(machine: &TalosMachine) -> String {
 }
 
 /// Returns a minimal machine of a role. Its empty name marks it as an example.
-pub(super) fn example(role: MachineRole) -> Option<TalosMachine> {
+pub(super) fn example_machine(role: MachineRole) -> Option<TalosMachine> {
     let spec = json!({"approval": "Approved", "role": role, "identity": {"uuid": ""}, "install": {"disk": "/dev/sda"}});
     Some(TalosMachine::new("", serde_json::from_value(spec).ok()?))
 }
 
 /// Returns the indices of the patches that a machine gets.
-pub(super) fn targeting(pairs: &[Pair], machine: &TalosMachine) -> Vec<usize> {
+pub(super) fn indices_for_machine(pairs: &[Pair], machine: &TalosMachine) -> Vec<usize> {
     (0..pairs.len())
         .filter(|index| includes(pairs[*index].target.as_ref(), machine))
         .collect()
@@ -137,23 +140,30 @@ pub(super) fn cases<'m>(
 ) -> Vec<Case<'m>> {
     let mut cases = Vec::new();
     let mut seen = HashSet::new();
-    let mut is_used = vec![false; pairs.len()];
+    let mut has_machine = vec![false; pairs.len()];
     for machine in machines {
-        let indices = targeting(pairs, machine);
+        let indices = indices_for_machine(pairs, machine);
         for index in &indices {
-            is_used[*index] = true;
+            has_machine[*index] = true;
         }
-        if seen.insert((shape(machine), machine.talos_version(), indices.clone())) {
+        if seen.insert((
+            similarity_key(machine),
+            machine.talos_version(),
+            indices.clone(),
+        )) {
             cases.push(Case { machine, indices });
         }
     }
     for example in examples {
-        let all = targeting(pairs, example);
+        let all = indices_for_machine(pairs, example);
+        // The patches that accompany a patch which is proved alone. For plain files, these are only
+        // the patches that the migration adds.
         let mut common = all.clone();
         common.retain(|index| !is_plain || pairs[*index].before.is_none());
         for (index, pair) in pairs.iter().enumerate() {
             let role = pair.target.as_ref().and_then(|target| target.role);
-            let is_unproved = !is_used[index] && pair.before.is_some() && !common.contains(&index);
+            let is_unproved =
+                !has_machine[index] && pair.before.is_some() && !common.contains(&index);
             if is_unproved && role.is_none_or(|role| Some(role) == example.spec.role) {
                 cases.push(Case {
                     machine: example,
@@ -193,12 +203,20 @@ impl Prover {
     }
 
     /// Renders a machine under the old contract.
-    pub fn before(&self, machine: &TalosMachine, pairs: &[&Pair]) -> Result<Config, RenderError> {
+    pub fn render_before(
+        &self,
+        machine: &TalosMachine,
+        pairs: &[&Pair],
+    ) -> Result<Config, RenderError> {
         self.render(machine, pairs, false)
     }
 
     /// Renders a machine under the new contract.
-    pub fn after(&self, machine: &TalosMachine, pairs: &[&Pair]) -> Result<Config, RenderError> {
+    pub fn render_after(
+        &self,
+        machine: &TalosMachine,
+        pairs: &[&Pair],
+    ) -> Result<Config, RenderError> {
         self.render(machine, pairs, true)
     }
 
@@ -225,8 +243,8 @@ impl Prover {
             let counts: Vec<_> = (0..migrated.len()).collect();
             // Bisect for the patch that introduces this failure. Other failures along the way are
             // ignored, because some patches are correct only together with later ones.
-            let needed =
-                counts.partition_point(|count| compare(*count).err().as_ref() != Some(&text));
+            let has_this_failure = |count: usize| compare(count).err().as_ref() == Some(&text);
+            let needed = counts.partition_point(|count| !has_this_failure(*count));
             Failure {
                 patch: migrated[..needed].last().copied(),
                 text,
@@ -236,7 +254,7 @@ impl Prover {
 
     /// Returns the changed sections that Talos does not apply immediately on a machine, by the same
     /// rules as `ichor config diff`.
-    pub fn delayed(
+    pub fn delayed_sections(
         &self,
         machine: &TalosMachine,
         pairs: &[Pair],
@@ -288,7 +306,7 @@ impl Prover {
             return Err(format!("under contract {CONTRACT}, {problem}. {BY_HAND}"));
         }
         let [old, new] = [&before, &after].map(settings);
-        let mut changed = differing(&old, &new);
+        let mut changed = differing_names(&old, &new);
         // Only real machines get a patch that keeps a host name derived from the address. An
         // example machine has no name to keep, so ignore that change for it.
         let has_address_name = [&old, &new].iter().any(|side| {
@@ -332,12 +350,18 @@ impl Prover {
     }
 
     fn render_both(&self, machine: &TalosMachine, pairs: &[&Pair]) -> Result<[Config; 2], String> {
-        let before = self
-            .before(machine, pairs)
-            .map_err(|error| format!("it fails under the old contract: {}", cause(&error)))?;
-        let after = self
-            .after(machine, pairs)
-            .map_err(|error| format!("it fails under contract {CONTRACT}: {}", cause(&error)))?;
+        let before = self.render_before(machine, pairs).map_err(|error| {
+            format!(
+                "it fails under the old contract: {}",
+                describe_error(&error)
+            )
+        })?;
+        let after = self.render_after(machine, pairs).map_err(|error| {
+            format!(
+                "it fails under contract {CONTRACT}: {}",
+                describe_error(&error)
+            )
+        })?;
         Ok([before, after])
     }
 
@@ -353,9 +377,10 @@ impl Prover {
                 Some(MachineRole::ControlPlane) => &pair.after,
                 _ => &pair.after_for_workers,
             };
+            let (priority, name) = &pair.rank;
             Some(RankedPatch {
-                priority: pair.rank.0,
-                name: &pair.rank.1,
+                priority: *priority,
+                name,
                 patch,
             })
         });
@@ -377,7 +402,7 @@ impl Prover {
 fn refusal_if_inexpressible(key: &str, old: &Settings) -> Option<String> {
     TABLE.iter().find_map(|(path, fate)| {
         let why = match fate {
-            Fate::Implied(_, only, remedy) if *path == key => table::always(*only, remedy),
+            Fate::Implied(_, only, remedy) if *path == key => table::implied_refusal(*only, remedy),
             Fate::Moves(document, "image") if key == format!("{document}: image") && !old.contains_key(key) => {
                 "is deleted, which means the version of Kubernetes that Talos has by default; name the image that runs, or if that has the cluster's version, remove the deletion".to_owned()
             }
@@ -387,7 +412,7 @@ fn refusal_if_inexpressible(key: &str, old: &Settings) -> Option<String> {
     })
 }
 
-fn cause(error: &RenderError) -> String {
+fn describe_error(error: &RenderError) -> String {
     match error {
         RenderError::Patch { error, .. } => error.without_names(),
         other => other.to_string(),
@@ -402,17 +427,18 @@ const BY_HAND: &str = "To set a field of a new document, move these settings by 
 /// Returns why Talos would reject the new configuration, unless the old one had that problem, too.
 /// An invalid value that has only moved is not a new problem.
 fn new_problem(before: &Config, after: &Config) -> Option<String> {
-    let mut found = findings(after);
-    found.retain(|finding| finding.weight >= Weight::Incomplete);
-    if found.is_empty() {
+    let mut new_findings = findings(after);
+    new_findings.retain(|finding| finding.weight >= Weight::Incomplete);
+    if new_findings.is_empty() {
         return None;
     }
-    let known = findings(before);
-    let was_invalid = known
+    let old_findings = findings(before);
+    let was_invalid = old_findings
         .iter()
         .any(|finding| finding.weight == Weight::Invalid);
-    found.retain(|finding| {
-        !known.contains(finding) && (finding.weight != Weight::Invalid || !was_invalid)
+    new_findings.retain(|finding| {
+        let may_have_moved = finding.weight == Weight::Invalid && was_invalid;
+        !old_findings.contains(finding) && !may_have_moved
     });
-    found.into_iter().next().map(|finding| finding.text)
+    new_findings.into_iter().next().map(|finding| finding.text)
 }

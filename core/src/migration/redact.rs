@@ -1,12 +1,12 @@
 //! Hides what may be secret in the text of a patch [never-show-secrets].
 
 use super::outline::indent_of;
-use super::variables::blanked;
+use super::variables::mask_variables;
 use ichor_machineconfig::{Concealed, Typos};
 use serde_saphyr::granit_parser::{Event, Parser};
 
 /// The top-level fields whose values are shown.
-const TOP: [&str; 6] = [
+const SHOWN_AT_TOP_LEVEL: [&str; 6] = [
     "auto",
     "backendPort",
     "backendType",
@@ -57,7 +57,7 @@ fn hide_values(text: &str) -> Option<String> {
     let mut result = String::new();
     let mut end = 0;
     let mut open = Vec::new();
-    for next in Parser::new_from_str(&blanked(text)) {
+    for next in Parser::new_from_str(&mask_variables(text)) {
         let (event, span) = next.ok()?;
         match event {
             Event::MappingStart(..) => open.push(Open::Map(None)),
@@ -72,11 +72,11 @@ fn hide_values(text: &str) -> Option<String> {
                     *key = Some(value.into_owned());
                     continue;
                 }
-                let place = span.byte_range()?;
-                if !place.is_empty() && !is_shown(&open, &value) {
-                    result.push_str(text.get(end..place.start)?);
-                    end = place.end;
-                    result.push_str(&hide(text.get(place)?));
+                let range = span.byte_range()?;
+                if !range.is_empty() && !is_shown(&open, &value) {
+                    result.push_str(text.get(end..range.start)?);
+                    end = range.end;
+                    result.push_str(&hide(text.get(range)?));
                 }
                 end_value(&mut open);
             }
@@ -105,11 +105,15 @@ fn is_shown(open: &[Open], value: &str) -> bool {
     let is_private =
         Concealed::is_private(value) || keys.iter().any(|key| Concealed::names_credential(key));
     let mut schema_keys = keys.iter().take_while(|key| !FREE_FORM.contains(key));
-    matches!(value, "true" | "false")
-        || (keys.last() == Some(&"$patch") && value == "delete")
-        || matches!(keys.as_slice(), [key] if TOP.contains(key))
-        || (matches!(keys.last(), Some(&("apiVersion" | "kind"))) && !is_private)
-        || (schema_keys.any(|key| SHOWN.contains(key)) && !is_private)
+    let is_boolean = matches!(value, "true" | "false");
+    let is_deletion = keys.last() == Some(&"$patch") && value == "delete";
+    let is_shown_top_field = matches!(keys.as_slice(), [key] if SHOWN_AT_TOP_LEVEL.contains(key));
+    let names_type = matches!(keys.last(), Some(&("apiVersion" | "kind")));
+    let is_in_shown_field = schema_keys.any(|key| SHOWN.contains(key));
+    is_boolean
+        || is_deletion
+        || is_shown_top_field
+        || (!is_private && (names_type || is_in_shown_field))
 }
 
 /// Hides each line, and keeps its indentation.

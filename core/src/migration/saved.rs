@@ -31,6 +31,8 @@ impl Saved {
             let units: Vec<_> = pairs.iter().copied().map(unit).collect();
             String::from_utf16(&units).ok()
         };
+        // Without a byte order mark, the zero byte of the first ASCII character shows the byte
+        // order.
         let (original, encoding) = match bytes {
             [0xfe, 0xff, ..] | [0, _, ..] => (utf16(u16::from_be_bytes)?, Encoding::Utf16Big),
             [0xff, 0xfe, ..] | [_, 0, ..] => (utf16(u16::from_le_bytes)?, Encoding::Utf16Little),
@@ -63,11 +65,12 @@ impl Saved {
     /// end that most lines of the file have.
     pub fn write(&self, text: &str) -> Vec<u8> {
         let old = self.text();
-        let saved: Vec<_> = self
+        let original_lines: Vec<_> = self
             .original
             .trim_start_matches(BYTE_ORDER_MARK)
             .split_inclusive('\n')
             .collect();
+        // More than half of the line ends are `\r\n`.
         let is_windows = old.matches('\n').count() < 2 * self.original.matches("\r\n").count();
         let end = if is_windows { "\r\n" } else { "\n" };
         let mut result = String::from_iter(
@@ -77,16 +80,16 @@ impl Saved {
                 .filter(|first| *first == BYTE_ORDER_MARK),
         );
         let [old, new] = [&old, text].map(|side| side.split_inclusive('\n').collect::<Vec<_>>());
-        let is_uniform = saved
+        let is_uniform = original_lines
             .iter()
             .zip(&old)
-            .all(|(saved, line)| *saved == line.replace('\n', end));
+            .all(|(original, line)| *original == line.replace('\n', end));
         if is_uniform {
             result.push_str(&text.replace('\n', end));
         } else {
             for line in TextDiff::from_slices(&old, &new).iter_all_changes() {
                 match (line.tag(), line.old_index()) {
-                    (ChangeTag::Equal, Some(index)) => result.push_str(saved[index]),
+                    (ChangeTag::Equal, Some(index)) => result.push_str(original_lines[index]),
                     (ChangeTag::Insert, _) => result.push_str(&line.value().replace('\n', end)),
                     _ => {}
                 }

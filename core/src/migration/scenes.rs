@@ -1,9 +1,9 @@
-//! Decides which machines need the lines that a migration writes.
+//! Decides which machines need the lines that a migration to contract v1.14 writes into a patch.
 //!
 //! The old format ignores a field that has no effect, such as the port of a feature that is off. In
 //! the new format, the same lines would create a document, or delete something that does not exist.
-//! So the decision looks at scenes: the configurations to which the patch is applied on its
-//! machines.
+//! So the decision depends on the configuration to which the patch is applied. A "scene" holds that
+//! configuration, in both formats, for one group of similar machines.
 
 use super::effective::{Settings, settings};
 use super::proof::{self, Pair, Prover};
@@ -40,11 +40,11 @@ struct Scene {
     /// The configuration in the new format, without patches.
     unpatched: Config,
     /// The configuration in the old format, after all patches.
-    last: Config,
+    final_old: Config,
     /// The settings after all patches.
-    last_settings: Settings,
+    final_settings: Settings,
     /// The settings right after the patch.
-    next_settings: Settings,
+    settings_after_patch: Settings,
 }
 
 /// Renders the scenes of the patches of a cluster.
@@ -53,12 +53,12 @@ pub(super) struct SceneRenderer<'a> {
     machines: &'a [TalosMachine],
     prover: &'a Prover,
     examples: &'a [TalosMachine],
-    written: OnceCell<Written>,
+    originals: OnceCell<OriginalPatches>,
 }
 
 /// The patches that can be parsed, with their texts from before the migration.
 #[derive(Default)]
-struct Written {
+struct OriginalPatches {
     /// The patches that do not name the new contract.
     old: Vec<Pair>,
     /// The patches that name the new contract.
@@ -66,13 +66,13 @@ struct Written {
 }
 
 impl Machines for Scenes<'_> {
-    fn have(&self, path: &str) -> bool {
+    fn any_has_field(&self, path: &str) -> bool {
         self.all
             .iter()
-            .any(|scene| has(&scene.old, MAIN, path.split('.')))
+            .any(|scene| has_value(&scene.old, MAIN, path.split('.')))
     }
 
-    fn place(&self, piece: &Piece) -> Placement {
+    fn placement(&self, piece: &Piece) -> Placement {
         match piece.need {
             Need::Always => return Placement::InPatch,
             Need::Never => return Placement::Nowhere,
@@ -83,14 +83,14 @@ impl Machines for Scenes<'_> {
         let relevant = self.all.iter().filter(is_relevant);
         let (needing, others): (Vec<_>, Vec<_>) = relevant.partition(|scene| scene.needs(piece));
         let target = self.splittable.and_then(|patch| patch.spec.target.as_ref());
-        let is_listed = target.is_some_and(|target| !target.machines.is_empty());
+        let lists_machines = target.is_some_and(|target| !target.machines.is_empty());
         let role = target.and_then(|target| target.role);
         if needing.is_empty() {
             // No machine needs the piece. But if no machine was relevant at all, one that joins
             // later may need it. Then keep the piece, unless the target lists its machines or
             // selects only workers.
             let may_be_needed_later =
-                others.is_empty() && !is_listed && role != Some(MachineRole::Worker);
+                others.is_empty() && !lists_machines && role != Some(MachineRole::Worker);
             return if may_be_needed_later {
                 Placement::InPatch
             } else {
@@ -103,10 +103,10 @@ impl Machines for Scenes<'_> {
             Need::Always | Need::Never | Need::Document | Need::Key(..) => true,
             Need::Feature | Need::NoSelector => others.is_empty(),
             Need::NoTaint => {
-                role == Some(MachineRole::ControlPlane) || (is_listed && others.is_empty())
+                role == Some(MachineRole::ControlPlane) || (lists_machines && others.is_empty())
             }
             // A machine that joins later may have a host name.
-            Need::NoHostname | Need::NoHostnameDocument => is_listed && others.is_empty(),
+            Need::NoHostname | Need::NoHostnameDocument => lists_machines && others.is_empty(),
         };
         let names: Vec<String> = needing
             .iter()
@@ -115,7 +115,7 @@ impl Machines for Scenes<'_> {
         if is_harmless_for_others || names.is_empty() || self.splittable.is_none() {
             Placement::InPatch
         } else {
-            Placement::Beside(names)
+            Placement::Targeted(names)
         }
     }
 }
@@ -126,38 +126,44 @@ impl Scene {
         let document = piece.document.as_str();
         let is_unnamed = || {
             !self
-                .last_settings
+                .final_settings
                 .contains_key(&format!("{HOSTNAME}: hostname"))
         };
-        let either = [&self.new, &self.unpatched];
+        let new_configs = [&self.new, &self.unpatched];
         match piece.need {
             Need::Always => true,
             Need::Never => false,
-            Need::Document => either.iter().any(|config| has(config, document, [])),
-            Need::Key(map, key) => either
+            Need::Document => new_configs
                 .iter()
-                .any(|config| has(config, document, [map, key])),
+                .any(|config| has_value(config, document, [])),
+            Need::Key(map, key) => new_configs
+                .iter()
+                .any(|config| has_value(config, document, [map, key])),
             Need::Feature => {
                 let key = format!("document {document}");
-                has(&self.new, document, [])
-                    || self.next_settings.contains_key(&key)
-                    || self.last_settings.contains_key(&key)
+                has_value(&self.new, document, [])
+                    || self.settings_after_patch.contains_key(&key)
+                    || self.final_settings.contains_key(&key)
             }
             Need::NoTaint => {
-                !self.new.is_worker() && !has(&self.new, NODE, ["taints", CONTROL_PLANE])
+                !self.new.is_worker() && !has_value(&self.new, NODE, ["taints", CONTROL_PLANE])
             }
-            Need::NoSelector => !has(&self.last, MAIN, ["machine", "install", "diskSelector"]),
+            Need::NoSelector => !has_value(
+                &self.final_old,
+                MAIN,
+                ["machine", "install", "diskSelector"],
+            ),
             Need::NoHostname => {
-                !has(&self.last, MAIN, ["machine", "network", "hostname"])
-                    && !has(&self.new, HOSTNAME, ["hostname"])
+                !has_value(&self.final_old, MAIN, ["machine", "network", "hostname"])
+                    && !has_value(&self.new, HOSTNAME, ["hostname"])
             }
-            Need::NoHostnameDocument => is_unnamed() && !has(&self.new, HOSTNAME, []),
+            Need::NoHostnameDocument => is_unnamed() && !has_value(&self.new, HOSTNAME, []),
         }
     }
 }
 
 /// Whether a configuration has a document, and in it a value at the path `keys`.
-fn has<'k>(config: &Config, document: &str, keys: impl IntoIterator<Item = &'k str>) -> bool {
+fn has_value<'k>(config: &Config, document: &str, keys: impl IntoIterator<Item = &'k str>) -> bool {
     let mut documents = config.documents().iter();
     let found =
         documents.find(|candidate| (candidate.kind(), candidate.name()) == kind_and_name(document));
@@ -177,7 +183,7 @@ impl<'a> SceneRenderer<'a> {
             machines,
             prover,
             examples,
-            written: OnceCell::new(),
+            originals: OnceCell::new(),
         }
     }
 
@@ -197,26 +203,26 @@ impl<'a> SceneRenderer<'a> {
     /// Renders a scene for each group of similar machines that get the patch. Leaves out a group
     /// whose configuration cannot be rendered.
     fn render(&self, patch: &TalosConfigPatch, moved: &[Pair]) -> Vec<Scene> {
-        let written = self.written.get_or_init(|| self.parse());
+        let originals = self.originals.get_or_init(|| self.parse());
         let target = patch.spec.target.as_ref();
         let rank = (patch.spec.priority, patch.name_any());
         let scene = |machine: &TalosMachine, names, is_included: &dyn Fn(&Pair) -> bool| {
             let gets = |pair: &&Pair| is_included(pair) && includes(pair.target.as_ref(), machine);
-            let mut old: Vec<&Pair> = written.old.iter().filter(gets).collect();
-            let last = self.prover.before(machine, &old).ok()?;
+            let mut old: Vec<&Pair> = originals.old.iter().filter(gets).collect();
+            let final_old = self.prover.render_before(machine, &old).ok()?;
             old.retain(|pair| pair.rank <= rank);
-            let next_settings = settings(&self.prover.before(machine, &old).ok()?);
+            let settings_after_patch = settings(&self.prover.render_before(machine, &old).ok()?);
             old.retain(|pair| pair.rank < rank);
-            let mut new: Vec<&Pair> = moved.iter().chain(&written.new).filter(gets).collect();
+            let mut new: Vec<&Pair> = moved.iter().chain(&originals.new).filter(gets).collect();
             new.retain(|pair| pair.rank < rank);
             Some(Scene {
                 names,
-                old: self.prover.before(machine, &old).ok()?,
-                new: self.prover.after(machine, &new).ok()?,
-                unpatched: self.prover.after(machine, &[]).ok()?,
-                last_settings: settings(&last),
-                next_settings,
-                last,
+                old: self.prover.render_before(machine, &old).ok()?,
+                new: self.prover.render_after(machine, &new).ok()?,
+                unpatched: self.prover.render_after(machine, &[]).ok()?,
+                final_settings: settings(&final_old),
+                settings_after_patch,
+                final_old,
             })
         };
         let mut groups = BTreeMap::<_, (&TalosMachine, Vec<String>)>::new();
@@ -226,14 +232,11 @@ impl<'a> SceneRenderer<'a> {
             .filter(|machine| includes(target, machine))
         {
             let key = (
-                proof::shape(machine),
-                proof::targeting(&written.old, machine),
+                proof::similarity_key(machine),
+                proof::indices_for_machine(&originals.old, machine),
             );
-            groups
-                .entry(key)
-                .or_insert((machine, Vec::new()))
-                .1
-                .push(machine.name_any());
+            let (_, names) = groups.entry(key).or_insert((machine, Vec::new()));
+            names.push(machine.name_any());
         }
         if !groups.is_empty() {
             let groups = groups.into_values();
@@ -258,8 +261,8 @@ impl<'a> SceneRenderer<'a> {
         scenes.flatten().collect()
     }
 
-    fn parse(&self) -> Written {
-        let mut written = Written::default();
+    fn parse(&self) -> OriginalPatches {
+        let mut originals = OriginalPatches::default();
         for (_, object) in self.patches {
             let text = object.spec.patch.as_str();
             let Ok(PatchPair { before, after }) =
@@ -269,11 +272,11 @@ impl<'a> SceneRenderer<'a> {
             };
             let pair = Pair::new(object, Some(before), after);
             if object.spec.contract.as_deref() == Some(CONTRACT) {
-                written.new.push(pair);
+                originals.new.push(pair);
             } else {
-                written.old.push(pair);
+                originals.old.push(pair);
             }
         }
-        written
+        originals
     }
 }

@@ -1,6 +1,9 @@
-//! Reads patch texts from the unencrypted Secrets in files, and encodes new texts for them.
+//! Reads and rewrites the patches that are stored in Secrets, for a migration of files.
+//!
+//! A TalosConfigPatch may refer to a key of a Secret instead of having its text inline. Such a
+//! patch can be migrated only if the input files also contain that Secret unencrypted.
 
-use super::manifest::Place;
+use super::manifest::Location;
 use super::saved::Saved;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
@@ -10,53 +13,63 @@ use serde_json::Value;
 /// The Secrets that SOPS has not encrypted. The type has no `Debug`, so that their values cannot be
 /// printed by accident.
 #[derive(Default)]
-pub(super) struct Secrets(Vec<(Place, Value)>);
+pub(super) struct Secrets {
+    /// Each Secret, with the location of the whole object.
+    objects: Vec<(Location, Value)>,
+}
 
 /// The value of a key in a Secret.
-pub(super) struct Text {
+pub(super) struct SecretValue {
     /// The location of the map that has the key: `data` or `stringData`.
-    pub place: Place,
+    pub location: Location,
     pub key: String,
-    pub saved: Saved,
+    /// The decoded value, which remembers its character encoding and line ends.
+    pub content: Saved,
+    /// Whether the value is in `data`, and so in base64.
     is_base64: bool,
 }
 
 impl Secrets {
-    /// Adds a Secret. `place` points to the whole object.
-    pub fn add(&mut self, place: Place, secret: &Value) {
+    /// Adds a Secret, unless SOPS has encrypted it. `location` points to the whole object.
+    pub fn add(&mut self, location: Location, secret: &Value) {
         if secret.get("sops").is_none() {
-            self.0.push((place, secret.clone()));
+            self.objects.push((location, secret.clone()));
         }
     }
 
-    /// Returns the index of the file of each Secret.
-    pub fn files(&self) -> impl Iterator<Item = usize> {
-        self.0.iter().map(|(place, _)| place.file)
+    /// Returns the index of the input file that contains each Secret.
+    pub fn file_indices(&self) -> impl Iterator<Item = usize> {
+        self.objects.iter().map(|(location, _)| location.file)
     }
 
-    /// Returns the text of a patch from each copy of its Secret in the files.
-    pub fn texts(&self, patch: &TalosConfigPatch) -> Vec<Text> {
+    /// Returns the value that the `spec.secretRef` of a patch refers to. There are several values
+    /// if the files have several copies of the Secret, for example in overlays.
+    pub fn values_for(&self, patch: &TalosConfigPatch) -> Vec<SecretValue> {
         let Some(reference) = &patch.spec.secret_ref else {
             return Vec::new();
         };
-        let copies = self.0.iter().filter(|(_, secret)| {
+        let copies = self.objects.iter().filter(|(_, secret)| {
             let metadata = &secret["metadata"];
-            let namespaces = metadata["namespace"]
-                .as_str()
-                .zip(patch.metadata.namespace.as_deref());
-            metadata["name"] == reference.name
-                && namespaces.is_none_or(|(actual, wanted)| actual == wanted)
+            // A file may omit the namespace, which then matches any other.
+            let is_in_namespace = match (
+                metadata["namespace"].as_str(),
+                patch.metadata.namespace.as_deref(),
+            ) {
+                (Some(of_secret), Some(of_patch)) => of_secret == of_patch,
+                _ => true,
+            };
+            metadata["name"] == reference.name && is_in_namespace
         });
         copies
-            .filter_map(|(place, secret)| Text::read(place, secret, &reference.key))
+            .filter_map(|(location, secret)| SecretValue::read(location, secret, &reference.key))
             .collect()
     }
 }
 
-impl Text {
+impl SecretValue {
     /// Reads the value of a key. As in the API server, `stringData` takes precedence over `data`,
     /// and base64 may have line breaks.
-    fn read(object: &Place, secret: &Value, key: &str) -> Option<Self> {
+    fn read(object: &Location, secret: &Value, key: &str) -> Option<Self> {
         let is_base64 = secret["stringData"][key].is_null();
         let field = if is_base64 { "data" } else { "stringData" };
         let value = secret[field][key].as_str()?;
@@ -68,19 +81,19 @@ impl Text {
             value.into()
         };
         Some(Self {
-            place: Place {
-                spec: format!("{}/{field}", object.spec),
+            location: Location {
+                pointer: format!("{}/{field}", object.pointer),
                 ..object.clone()
             },
             key: key.to_owned(),
-            saved: Saved::read(&bytes)?,
+            content: Saved::read(&bytes)?,
             is_base64,
         })
     }
 
     /// Encodes a new text in the same way as the current value.
     pub fn encode(&self, text: &str) -> Value {
-        let bytes = self.saved.write(text);
+        let bytes = self.content.write(text);
         if self.is_base64 {
             BASE64_STANDARD.encode(bytes).into()
         } else {

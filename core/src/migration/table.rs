@@ -39,7 +39,7 @@ pub(super) const KUBELET: &str = "KubeletConfig";
 pub(super) const NETWORK: &str = "KubeNetworkConfig";
 
 /// The documents that switch a feature on by their presence.
-pub(super) const SWITCHED: [&str; 4] = [API_ACCESS, DISCOVERY, FLANNEL, PRISM];
+pub(super) const FEATURE_DOCUMENTS: [&str; 4] = [API_ACCESS, DISCOVERY, FLANNEL, PRISM];
 
 /// What becomes of a field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -211,7 +211,7 @@ const DEFAULTS: [(&str, &str); 8] = [
 
 /// Returns the YAML value that has the same effect as deleting an old field. Returns `None` if the
 /// deletion itself can be moved to the new document.
-pub(super) fn default(path: &str, fate: Fate) -> Option<&'static str> {
+pub(super) fn default_value(path: &str, fate: Fate) -> Option<&'static str> {
     let listed = DEFAULTS
         .iter()
         .find(|(field, _)| *field == path)
@@ -222,7 +222,7 @@ pub(super) fn default(path: &str, fate: Fate) -> Option<&'static str> {
 
 /// The parents of listed fields that contract v1.14 still allows. Talos rejects every other parent,
 /// even if it is empty.
-pub(super) const REMAINING: [&str; 5] = [
+pub(super) const REMAINING_SECTIONS: [&str; 5] = [
     "machine",
     "machine.features",
     "machine.network",
@@ -293,7 +293,7 @@ pub(super) fn fate(path: &str) -> Option<Fate> {
 }
 
 /// Says why an [`Implied`] field cannot be moved.
-pub(super) fn always(only: bool, remedy: &str) -> String {
+pub(super) fn implied_refusal(only: bool, remedy: &str) -> String {
     format!("is always {only} in contract v1.14; {remedy}, and remove the field or its deletion")
 }
 
@@ -342,14 +342,16 @@ pub(super) fn is_for_control_planes(document: &str) -> bool {
     kinds.contains(&kind_and_name(document).0)
 }
 
-/// Whether a patch with this kind of document is already written for contract v1.14.
-pub(super) fn is_new(kind: &str) -> bool {
+/// Whether this kind of document was introduced with contract v1.14, which shows that a patch is
+/// already in the new format.
+pub(super) fn is_new_kind(kind: &str) -> bool {
     let others = [
         INSTALL,
         "DiscoveryServiceConfig",
         "FilesystemTrimConfig",
         "SecurityProfileConfig",
     ];
+    // KubeSpan's documents also start with `Kube`, but are not about Kubernetes.
     let is_kubespan = kind.to_lowercase().starts_with("kubespan");
     others.contains(&kind) || (kind.starts_with("Kube") && !is_kubespan)
 }
@@ -388,7 +390,7 @@ mod tests {
         let types = types();
         for (path, _) in TABLE {
             let parents = path.match_indices('.').map(|(dot, _)| &path[..dot]);
-            for parent in parents.filter(|parent| !REMAINING.contains(parent)) {
+            for parent in parents.filter(|parent| !REMAINING_SECTIONS.contains(parent)) {
                 let name = type_at(&types, MAIN, parent).expect(parent);
                 let fields = types["structs"][name.trim_start_matches('*')].as_object();
                 for key in fields.expect(parent).keys() {

@@ -4,7 +4,8 @@ use ichor_machineconfig::{Allowed, Error, Patch};
 use std::collections::HashMap;
 use std::ops::Range;
 
-/// The number of forms, such as an address or a number, in which [`example`] can return a value.
+/// The number of forms, such as an address or a number, in which [`example_value`] can return a
+/// value.
 const FORMS: usize = 5;
 
 /// A patch before and after its migration.
@@ -38,8 +39,12 @@ pub(super) fn parse(before: &str, after: &str, allowed: &Allowed) -> Result<Patc
     }
     let mut forms = HashMap::<&str, usize>::new();
     loop {
-        let value = |name: &str| example(name, forms.get(name).copied().unwrap_or_default());
-        result = parse_both(&replaced(before, value), &replaced(after, value), allowed);
+        let value = |name: &str| example_value(name, forms.get(name).copied().unwrap_or_default());
+        result = parse_both(
+            &replace_variables(before, value),
+            &replace_variables(after, value),
+            allowed,
+        );
         let Err(ParseError {
             side,
             error: Error::WrongType { line, .. },
@@ -52,7 +57,7 @@ pub(super) fn parse(before: &str, after: &str, allowed: &Allowed) -> Result<Patc
             Side::After => after,
         };
         let line = text.lines().nth(line.saturating_sub(1)).unwrap_or_default();
-        let mut names = places(line).map(|place| &line[place]);
+        let mut names = variable_ranges(line).map(|range| &line[range]);
         let Some(name) = names.find(|name| forms.get(name).is_none_or(|form| form + 1 < FORMS))
         else {
             return result;
@@ -79,7 +84,8 @@ fn parse_both(before: &str, after: &str, allowed: &Allowed) -> Result<PatchPair,
 
 /// Returns an example value for a variable. The value depends on the name, so that the proof
 /// notices if two variables change places.
-fn example(name: &str, form: usize) -> String {
+fn example_value(name: &str, form: usize) -> String {
+    // A simple hash of the name, small enough for the last byte of an IPv4 address.
     let number = name
         .bytes()
         .fold(0, |sum, byte| (sum * 31 + u32::from(byte)) % 251);
@@ -93,24 +99,24 @@ fn example(name: &str, form: usize) -> String {
 }
 
 /// Replaces each variable with a word of the same length, which is valid YAML everywhere.
-pub(super) fn blanked(text: &str) -> String {
-    replaced(text, |name| "x".repeat(name.len()))
+pub(super) fn mask_variables(text: &str) -> String {
+    replace_variables(text, |name| "x".repeat(name.len()))
 }
 
 /// Replaces each variable with what `value` returns for its whole `${NAME}`.
-fn replaced(text: &str, value: impl Fn(&str) -> String) -> String {
+fn replace_variables(text: &str, value: impl Fn(&str) -> String) -> String {
     let mut result = String::new();
     let mut end = 0;
-    for place in places(text) {
-        result.push_str(&text[end..place.start]);
-        end = place.end;
-        result.push_str(&value(&text[place]));
+    for range in variable_ranges(text) {
+        result.push_str(&text[end..range.start]);
+        end = range.end;
+        result.push_str(&value(&text[range]));
     }
     result + &text[end..]
 }
 
 /// Returns the byte ranges of the variables, including `${` and `}`.
-fn places(text: &str) -> impl Iterator<Item = Range<usize>> {
+fn variable_ranges(text: &str) -> impl Iterator<Item = Range<usize>> {
     text.match_indices("${").filter_map(|(start, _)| {
         let end = start + 2 + text[start + 2..].find(['}', '$', '\n'])?;
         text[end..].starts_with('}').then_some(start..end + 1)

@@ -1,7 +1,8 @@
-//! Collects the lines that have left the main document, and writes them as new documents.
+//! Collects the lines that a migration moves out of the main (`v1alpha1`) document of a patch, and
+//! writes them as new documents.
 
 use crate::migration::outline::{comments_in, indented};
-use crate::migration::table::{MAIN, SWITCHED, is_for_control_planes, kind_and_name};
+use crate::migration::table::{FEATURE_DOCUMENTS, MAIN, is_for_control_planes, kind_and_name};
 
 /// The pieces of the new documents, in the order in which the patch had their fields.
 #[derive(Default)]
@@ -62,7 +63,7 @@ impl Piece {
             deletes: false,
             parents: Vec::new(),
             text,
-            need: if SWITCHED.contains(&document) {
+            need: if FEATURE_DOCUMENTS.contains(&document) {
                 Need::Feature
             } else {
                 Need::Always
@@ -71,12 +72,12 @@ impl Piece {
     }
 
     /// Creates a piece with only comments, which stay in the main document.
-    pub fn remark(comments: String) -> Self {
-        Self::new(MAIN, comments).needed(Need::Never)
+    pub fn comments_only(comments: String) -> Self {
+        Self::new(MAIN, comments).with_need(Need::Never)
     }
 
     /// Sets which machines need the piece.
-    pub fn needed(self, need: Need) -> Self {
+    pub fn with_need(self, need: Need) -> Self {
         Self { need, ..self }
     }
 
@@ -84,7 +85,7 @@ impl Piece {
     /// a feature that is off are commented out, so that they are not lost.
     pub fn as_comments(&self) -> String {
         if self.need == Need::Feature {
-            commented(&self.text)
+            commented_out(&self.text)
         } else {
             comments_in(&self.text)
         }
@@ -110,7 +111,7 @@ impl Documents {
     }
 
     /// Puts comments above the piece at `index`.
-    pub fn comment(&mut self, index: usize, comments: &str) {
+    pub fn prepend_comments(&mut self, index: usize, comments: &str) {
         if let Some(piece) = self.0.get_mut(index) {
             piece.text.insert_str(0, comments);
         }
@@ -118,13 +119,13 @@ impl Documents {
 
     /// Merges the pieces into documents. With `split`, the documents for control planes are
     /// returned separately.
-    pub fn texts(self, split: bool) -> DocumentTexts {
+    pub fn into_texts(self, split: bool) -> DocumentTexts {
         let mut groups: Vec<Vec<&Piece>> = Vec::new();
         for piece in &self.0 {
-            let same = groups
+            let existing = groups
                 .iter_mut()
                 .find(|group| shares_document(piece, group[0]));
-            match same {
+            match existing {
                 Some(group) => group.push(piece),
                 None => groups.push(vec![piece]),
             }
@@ -133,9 +134,9 @@ impl Documents {
         let mut in_patch = Vec::new();
         for group in groups {
             if split && group[0].is_for_control_planes {
-                split_off.push(write(&group));
+                split_off.push(document_text(&group));
             } else {
-                in_patch.push(write(&group));
+                in_patch.push(document_text(&group));
             }
         }
         DocumentTexts {
@@ -151,15 +152,16 @@ impl Documents {
 /// feature that is off must not create its document again. Admission plugins and authorizers are
 /// never merged, because one that is deleted may be added again.
 fn shares_document(piece: &Piece, first: &Piece) -> bool {
-    let is_item = first.is_for_control_planes && kind_and_name(&first.document).1.is_some();
+    let (_, name) = kind_and_name(&first.document);
+    let is_plugin_or_authorizer = first.is_for_control_planes && name.is_some();
     piece.document == first.document
         && piece.is_for_control_planes == first.is_for_control_planes
-        && !is_item
+        && !is_plugin_or_authorizer
 }
 
 /// Returns the text of one document. If a piece deletes the document, the other pieces become
 /// comments.
-fn write(pieces: &[&Piece]) -> String {
+fn document_text(pieces: &[&Piece]) -> String {
     let header = header(&pieces[0].document);
     let Some(deletion) = pieces.iter().position(|piece| piece.deletes) else {
         return header + &nest(pieces, 0);
@@ -168,7 +170,7 @@ fn write(pieces: &[&Piece]) -> String {
         if index == deletion {
             return piece.text.clone();
         }
-        commented(&piece.text)
+        commented_out(&piece.text)
     });
     header + &texts.collect::<String>()
 }
@@ -202,7 +204,7 @@ fn header(document: &str) -> String {
 }
 
 /// Turns lines into comments.
-pub(super) fn commented(text: &str) -> String {
+pub(super) fn commented_out(text: &str) -> String {
     text.split_inclusive('\n')
         .flat_map(|line| {
             let prefix = if line.starts_with(['#', '\n']) {

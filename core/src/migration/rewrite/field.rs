@@ -1,13 +1,14 @@
-//! Translates one deprecated field into lines of the new format, as the table prescribes.
+//! Translates one deprecated field of a patch into lines in the format of contract v1.14, according
+//! to the [`Fate`] of the field.
 //!
-//! If the value has to be written differently, the old field is kept as a comment.
+//! If the value has to be written differently, the old field is kept as a `# was …` comment.
 
-use super::document::{Need, Piece, commented};
+use super::document::{Need, Piece, commented_out};
 use crate::migration::effective::disk_match;
 use crate::migration::outline::{Block, Entry, comments_in};
 use crate::migration::table::{
     ADMISSION, API_SERVER, AUTHORIZER, CLUSTER, CONTROL_PLANE, DENIED_ARGUMENTS, DISCOVERY, DNS,
-    FLANNEL, Fate, HOSTNAME, INSTALL, NODE, POD_SECURITY, RESOLVER, always, default,
+    FLANNEL, Fate, HOSTNAME, INSTALL, NODE, POD_SECURITY, RESOLVER, default_value, implied_refusal,
 };
 use serde_json::Value;
 
@@ -27,9 +28,10 @@ const BALANCER_LABEL: &str = "node.kubernetes.io/exclude-from-external-load-bala
 /// Returns the new lines for a field. The error is the rest of a sentence that starts with the
 /// field's path.
 pub(super) fn translate(path: &str, fate: Fate, entry: &Entry) -> Result<Vec<Piece>, String> {
-    let former = former(path, entry);
+    let was_comment = as_was_comment(path, entry);
     let is_deletion = entry.is_deletion();
-    if is_deletion && let Some(default) = default(path, fate) {
+    if is_deletion && let Some(default) = default_value(path, fate) {
+        // Deleting the field means its default, so translate an entry that sets the default.
         let comments = comments_in(&entry.above) + &comments_in(&entry.text);
         let text = format!(
             "{comments}# The default of Talos, because {path} was deleted.\nit: {default}\n"
@@ -44,7 +46,8 @@ pub(super) fn translate(path: &str, fate: Fate, entry: &Entry) -> Result<Vec<Pie
         // In the old format, control planes keep their role label even if all labels are deleted.
         // So only the load balancer label is deleted here.
         Fate::Moves(NODE, "labels") if is_deletion => {
-            of_control_planes(former + WITHOUT_LABEL).needed(Need::Key("labels", BALANCER_LABEL))
+            control_plane_piece(was_comment + WITHOUT_LABEL)
+                .with_need(Need::Key("labels", BALANCER_LABEL))
         }
         Fate::Moves(CLUSTER, "endpoint") if is_deletion => {
             return Err("is deleted, but contract v1.14 requires it; remove the deletion".into());
@@ -58,63 +61,67 @@ pub(super) fn translate(path: &str, fate: Fate, entry: &Entry) -> Result<Vec<Pie
         | Fate::Disk
             if is_deletion =>
         {
-            Piece::remark(former)
+            Piece::comments_only(was_comment)
         }
-        Fate::Moves(document, "image") if is_deletion && document != DNS => Piece::remark(former),
-        Fate::Moves(document, to) => renamed(entry, document, to),
-        Fate::Inverts(document) => Piece::new(document, format!("{former}enabled: {}\n", !flag()?)),
-        Fate::Switch(document, on) if flag()? == on => Piece::new(document, former),
-        Fate::Switch(document, _) => Piece::deletion(document, &former),
+        Fate::Moves(document, "image") if is_deletion && document != DNS => {
+            Piece::comments_only(was_comment)
+        }
+        Fate::Moves(document, to) => move_field(entry, document, to),
+        Fate::Inverts(document) => {
+            Piece::new(document, format!("{was_comment}enabled: {}\n", !flag()?))
+        }
+        Fate::Switch(document, on) if flag()? == on => Piece::new(document, was_comment),
+        Fate::Switch(document, _) => Piece::deletion(document, &was_comment),
         // The Kubernetes registry matters only while discovery is on, so leave the decision to the
         // proof.
-        Fate::Implied(DISCOVERY, ..) => Piece::remark(former),
-        Fate::Implied(_, only, _) if flag() == Ok(only) => Piece::remark(former),
-        Fate::Implied(_, only, remedy) => return Err(always(only, remedy)),
+        Fate::Implied(DISCOVERY, ..) => Piece::comments_only(was_comment),
+        Fate::Implied(_, only, _) if flag() == Ok(only) => Piece::comments_only(was_comment),
+        Fate::Implied(_, only, remedy) => return Err(implied_refusal(only, remedy)),
         Fate::Lost(remedy) => {
             return Err(format!("{NO_SUCCESSOR}; {remedy}, and remove the field"));
         }
         Fate::Owned => {
             return Err("belongs to the secrets of the cluster; remove it from the patch".into());
         }
-        Fate::Named(kind) => return named(kind, entry, &former),
-        Fate::Addresses => addresses(entry)?,
-        Fate::Arguments => arguments(entry, &value()?)?,
+        Fate::Named(kind) => return list_to_documents(kind, entry, &was_comment),
+        Fate::Addresses => move_name_servers(entry)?,
+        Fate::Arguments => move_api_server_arguments(entry, &value()?)?,
         Fate::Cni => match value()?.as_str() {
-            Some("flannel") => {
-                Piece::new(FLANNEL, former + "backendType: vxlan\nbackendPort: 4789\n")
-            }
-            Some("none" | "custom") => Piece::deletion(FLANNEL, &former),
+            Some("flannel") => Piece::new(
+                FLANNEL,
+                was_comment + "backendType: vxlan\nbackendPort: 4789\n",
+            ),
+            Some("none" | "custom") => Piece::deletion(FLANNEL, &was_comment),
             _ => return Err(UNREADABLE.into()),
         },
-        Fate::Disk => disk(&value()?, &former)?,
+        Fate::Disk => move_install_disk(&value()?, &was_comment)?,
         Fate::Hostname => {
-            let mut piece = renamed(entry, HOSTNAME, "hostname");
+            let mut piece = move_field(entry, HOSTNAME, "hostname");
             piece.text.push_str("auto: \"off\"\n");
             piece
         }
         Fate::StableName if flag()? => {
-            Piece::new(HOSTNAME, former + "auto: stable\n").needed(Need::NoHostnameDocument)
+            Piece::new(HOSTNAME, was_comment + "auto: stable\n").with_need(Need::NoHostnameDocument)
         }
         // Without the document, Talos names a machine after its address.
-        Fate::StableName => Piece::deletion(HOSTNAME, &former).needed(Need::NoHostname),
-        Fate::Scheduling if flag()? => {
-            of_control_planes(former + WITHOUT_TAINT).needed(Need::Key("taints", CONTROL_PLANE))
-        }
-        Fate::Scheduling => {
-            of_control_planes(format!("{former}taints:\n  {CONTROL_PLANE}: NoSchedule\n"))
-                .needed(Need::NoTaint)
-        }
+        Fate::StableName => Piece::deletion(HOSTNAME, &was_comment).with_need(Need::NoHostname),
+        Fate::Scheduling if flag()? => control_plane_piece(was_comment + WITHOUT_TAINT)
+            .with_need(Need::Key("taints", CONTROL_PLANE)),
+        Fate::Scheduling => control_plane_piece(format!(
+            "{was_comment}taints:\n  {CONTROL_PLANE}: NoSchedule\n"
+        ))
+        .with_need(Need::NoTaint),
     };
     Ok(vec![piece])
 }
 
 /// Returns the comments above a field, followed by the field itself as a `# was …` comment.
-pub(super) fn former(path: &str, entry: &Entry) -> String {
-    comments_in(&entry.above) + &commented(&entry.with_start(&format!("was {path}:")))
+pub(super) fn as_was_comment(path: &str, entry: &Entry) -> String {
+    comments_in(&entry.above) + &commented_out(&entry.with_key_replaced(&format!("was {path}:")))
 }
 
 /// Creates a piece of the `KubeNodeConfig` that only control planes get.
-fn of_control_planes(text: String) -> Piece {
+fn control_plane_piece(text: String) -> Piece {
     Piece {
         is_for_control_planes: true,
         ..Piece::new(NODE, text)
@@ -122,10 +129,10 @@ fn of_control_planes(text: String) -> Piece {
 }
 
 /// Moves a field to the path `to` in a document, and keeps the text of its value.
-fn renamed(entry: &Entry, document: &str, to: &'static str) -> Piece {
+fn move_field(entry: &Entry, document: &str, to: &'static str) -> Piece {
     let mut parents: Vec<_> = to.split('.').collect();
     let key = parents.pop().unwrap_or_default();
-    let text = comments_in(&entry.above) + &entry.with_start(&format!("{key}:"));
+    let text = comments_in(&entry.above) + &entry.with_key_replaced(&format!("{key}:"));
     Piece {
         parents,
         ..Piece::new(document, text)
@@ -133,7 +140,7 @@ fn renamed(entry: &Entry, document: &str, to: &'static str) -> Piece {
 }
 
 /// Moves the extra arguments of the API server. Fails if the new document rejects any of them.
-fn arguments(entry: &Entry, value: &Value) -> Result<Piece, String> {
+fn move_api_server_arguments(entry: &Entry, value: &Value) -> Result<Piece, String> {
     let names = value
         .as_object()
         .into_iter()
@@ -145,7 +152,7 @@ fn arguments(entry: &Entry, value: &Value) -> Result<Piece, String> {
             .find(|prefix| name.starts_with(**prefix))
     });
     match denied.next() {
-        None => Ok(renamed(entry, API_SERVER, "extraArgs")),
+        None => Ok(move_field(entry, API_SERVER, "extraArgs")),
         Some(start) => Err(format!(
             "may not have {start}* in contract v1.14; remove these settings here, and write them as a KubeAuthenticationConfig or a KubeAuthorizerConfig in a new patch, with spec.contract: v1.14 if that is a TalosConfigPatch"
         )),
@@ -153,27 +160,27 @@ fn arguments(entry: &Entry, value: &Value) -> Result<Piece, String> {
 }
 
 /// Turns each name server into a map with an `address`.
-fn addresses(entry: &Entry) -> Result<Piece, String> {
+fn move_name_servers(entry: &Entry) -> Result<Piece, String> {
     let items = entry.children().ok_or(UNREADABLE)?;
     if items.entries.iter().all(|child| child.key.is_some()) {
-        return Ok(renamed(entry, RESOLVER, "nameservers"));
+        return Ok(move_field(entry, RESOLVER, "nameservers"));
     }
     let mut text = comments_before(entry) + "nameservers:\n";
     for server in &items.entries {
-        let lines = comments_in(&server.above) + &server.with_start("- address:");
+        let lines = comments_in(&server.above) + &server.with_key_replaced("- address:");
         text.extend(lines.lines().flat_map(|line| ["  ", line, "\n"]));
     }
     Ok(Piece::new(RESOLVER, text + &comments_in(&items.below)))
 }
 
 /// Turns the path or selector of the installation disk into a CEL expression.
-fn disk(value: &Value, former: &str) -> Result<Piece, String> {
+fn move_install_disk(value: &Value, was_comment: &str) -> Result<Piece, String> {
     // A variable is refused. It may stand for a device or for a symlink to one, and the two need
     // different expressions.
     let expression = disk_match(value).filter(|expression| !expression.contains("${")).ok_or(
         "cannot be written as an expression; use spec.install of the TalosMachine, or a disk or selector without a variable or a name",
     )?;
-    let text = format!("{former}match: '{}'\n", expression.replace('\'', "''"));
+    let text = format!("{was_comment}match: '{}'\n", expression.replace('\'', "''"));
     Ok(Piece {
         parents: vec!["provisioning", "diskSelector"],
         need: if value.is_string() {
@@ -186,10 +193,10 @@ fn disk(value: &Value, former: &str) -> Result<Piece, String> {
 }
 
 /// Turns the admission plugins or the authorizers into documents.
-fn named(kind: &str, entry: &Entry, former: &str) -> Result<Vec<Piece>, String> {
+fn list_to_documents(kind: &str, entry: &Entry, was_comment: &str) -> Result<Vec<Piece>, String> {
     let list = entry.children().ok_or(UNREADABLE)?;
     if list.get("$patch").is_some() && kind == ADMISSION {
-        return Ok(vec![Piece::deletion(POD_SECURITY, former)]);
+        return Ok(vec![Piece::deletion(POD_SECURITY, was_comment)]);
     }
     let items: Vec<_> = list
         .entries
@@ -222,7 +229,7 @@ fn named(kind: &str, entry: &Entry, former: &str) -> Result<Vec<Piece>, String> 
         moved.push(Piece::new(&format!("{kind} {name}"), text));
     }
     let Some(first) = moved.first_mut() else {
-        return Ok(vec![Piece::remark(former.to_owned())]);
+        return Ok(vec![Piece::comments_only(was_comment.to_owned())]);
     };
     let comments = comments_before(entry) + &comments_in(&list.below);
     first.text.insert_str(0, &comments);

@@ -1,4 +1,5 @@
-//! Moves the deprecated fields of a patch from its main document into documents of their own.
+//! Moves the deprecated fields of a patch from its main (`v1alpha1`) document into the documents
+//! that replace them in contract v1.14.
 //!
 //! All other text, including comments, stays as it is.
 
@@ -8,10 +9,10 @@ mod field;
 pub(super) use document::{Need, Piece, deletions};
 pub(super) use field::SINGLE_DELETIONS;
 
-use super::outline::{Block, Entry, comments_in, documents, is_filler, split_marker};
+use super::outline::{Block, Entry, comments_in, documents, is_blank_or_comment, split_marker};
 use super::saved::Saved;
 use super::table::{
-    self, Fate, HOSTNAME, INSTALL, Part, REMAINING, RESOLVER, TABLE, kind_and_name,
+    self, Fate, HOSTNAME, INSTALL, Part, REMAINING_SECTIONS, RESOLVER, TABLE, kind_and_name,
 };
 use document::{DocumentTexts, Documents};
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,10 +33,10 @@ pub(super) enum Usage {
 /// The machines that get the patch.
 pub(super) trait Machines {
     /// Whether any of the machines has the old field at `path` before the patch is applied.
-    fn have(&self, path: &str) -> bool;
+    fn any_has_field(&self, path: &str) -> bool;
 
     /// Decides where a piece is written, so that the machines that need it get it.
-    fn place(&self, piece: &Piece) -> Placement;
+    fn placement(&self, piece: &Piece) -> Placement;
 }
 
 /// Where a piece is written.
@@ -43,18 +44,19 @@ pub(super) enum Placement {
     InPatch,
     Nowhere,
     /// In a new patch for these machines.
-    Beside(Vec<String>),
+    Targeted(Vec<String>),
 }
 
-/// Stands for the machines of a patch whose new text is not used.
-struct Unknown;
+/// A stand-in for the machines, for a caller that only needs to know which fields a patch sets and
+/// discards the rewritten text.
+struct UnknownMachines;
 
-impl Machines for Unknown {
-    fn have(&self, _: &str) -> bool {
+impl Machines for UnknownMachines {
+    fn any_has_field(&self, _: &str) -> bool {
         false
     }
 
-    fn place(&self, _: &Piece) -> Placement {
+    fn placement(&self, _: &Piece) -> Placement {
         Placement::InPatch
     }
 }
@@ -63,12 +65,14 @@ impl Machines for Unknown {
 #[derive(Default)]
 pub(super) struct Rewritten {
     pub text: String,
-    /// The documents that a [`Usage::SharedFile`] cannot have.
+    /// The documents that were split off from a [`Usage::SharedFile`], because Talos rejects them
+    /// on a worker.
     pub for_control_planes: Option<String>,
-    /// Whether a [`Usage::SharedFile`] has nothing left for workers, and was not split.
+    /// Whether a [`Usage::SharedFile`] now has only documents for control planes. They then stay in
+    /// `text`, instead of being split off.
     pub is_for_control_planes: bool,
     /// The texts of new patches, which only some of the machines need.
-    pub beside: Vec<TargetedText>,
+    pub targeted: Vec<TargetedText>,
     /// The names of the parts that stay in the old format, and whose fields the patch sets.
     pub kept: BTreeSet<&'static str>,
     /// The deprecated fields that stay in the patch, because they still work.
@@ -122,85 +126,90 @@ fn rewrite_lines(
 ) -> Rewritten {
     let lacks_line_end = !text.ends_with('\n');
     let whole = text.to_owned() + if lacks_line_end { "\n" } else { "" };
-    let mut walk = Walk {
+    let mut rewriter = Rewriter {
         keep,
         machines,
         deleted: deleted_documents(&whole),
         has_new_format: has_new_format(&whole),
         moved: Documents::default(),
-        beside: BTreeMap::new(),
+        targeted: BTreeMap::new(),
         result: Rewritten::default(),
     };
-    let mut shared = String::new();
-    let mut separate = Vec::new();
-    // The documents that the user has written so far, and where the first starts in `shared`.
-    let mut written = Vec::new();
-    let mut before_written = None;
+    let mut new_text = String::new();
+    let mut for_control_planes = Vec::new();
+    // The documents that the user has written so far, and where the first starts in `new_text`.
+    let mut user_documents = Vec::new();
+    let mut first_user_document_at = None;
     for document in documents(&whole) {
         let (marker, body) = split_marker(&document);
         let main = Block::parse(body).filter(|block| block.get("kind").is_none());
-        let Some(rest) = main.and_then(|block| walk.rewrite_document(&block)) else {
+        let Some(rest) = main.and_then(|block| rewriter.rewrite_document(&block)) else {
             for named in named_documents(&document) {
-                before_written.get_or_insert(shared.len());
-                written.push(named.id);
+                first_user_document_at.get_or_insert(new_text.len());
+                user_documents.push(named.id);
             }
-            shared.push_str(&document);
+            new_text.push_str(&document);
             continue;
         };
         let DocumentTexts {
             split_off,
             mut in_patch,
-        } = std::mem::take(&mut walk.moved).texts(usage == Usage::SharedFile);
+        } = std::mem::take(&mut rewriter.moved).into_texts(usage == Usage::SharedFile);
         // The other documents of a patch are applied after its main document, even if they come
         // first in the text. To keep that order, a moved field is inserted before the user's own
         // document of the same kind and name.
-        if let Some(position) = &mut before_written {
-            let is_written = |text: &mut String| {
+        if let Some(position) = &mut first_user_document_at {
+            let has_user_document = |text: &mut String| {
                 named_documents(text)
                     .iter()
-                    .any(|named| written.contains(&named.id))
+                    .any(|named| user_documents.contains(&named.id))
             };
-            for text in in_patch.extract_if(.., is_written) {
-                let has_marker = !split_marker(&shared[*position..]).0.is_empty();
+            for text in in_patch.extract_if(.., has_user_document) {
+                let (next_marker, _) = split_marker(&new_text[*position..]);
+                let has_marker = !next_marker.is_empty();
                 let text = if has_marker {
                     format!("---\n{text}")
                 } else {
                     format!("{text}---\n")
                 };
-                shared.insert_str(*position, &text);
+                new_text.insert_str(*position, &text);
                 *position += text.len();
             }
         }
-        shared.push_str(&assemble(marker, &rest, &in_patch));
-        separate.extend(split_off);
+        new_text.push_str(&assemble(marker, &rest, &in_patch));
+        for_control_planes.extend(split_off);
     }
-    let mut result = walk.result;
-    for (machines, documents) in walk.beside {
-        let text = documents.texts(false).in_patch.join("---\n");
-        result.beside.push(TargetedText { machines, text });
+    let mut result = rewriter.result;
+    for (machines, documents) in rewriter.targeted {
+        let text = documents.into_texts(false).in_patch.join("---\n");
+        result.targeted.push(TargetedText { machines, text });
     }
     if usage == Usage::Object {
         for part in keep.iter().filter(|part| result.kept.contains(part.name)) {
-            if !part.documents.iter().all(|id| walk.deleted.contains(*id)) {
-                shared.push_str("---\n");
-                shared.push_str(&deletions(part.documents));
+            if !part
+                .documents
+                .iter()
+                .all(|id| rewriter.deleted.contains(*id))
+            {
+                new_text.push_str("---\n");
+                new_text.push_str(&deletions(part.documents));
             }
         }
     }
-    let separate = separate.join("---\n");
-    if has_content(&shared) {
-        result.for_control_planes = Some(separate).filter(|text| !text.is_empty());
-    } else if separate.is_empty() && shared != whole {
+    let for_control_planes = for_control_planes.join("---\n");
+    if has_content(&new_text) {
+        result.for_control_planes = Some(for_control_planes).filter(|text| !text.is_empty());
+    } else if for_control_planes.is_empty() && new_text != whole {
         // A patch may not be empty.
-        shared.push_str("machine: {}\n");
+        new_text.push_str("machine: {}\n");
     } else {
-        result.is_for_control_planes = !separate.is_empty();
-        shared.push_str(&separate);
+        result.is_for_control_planes = !for_control_planes.is_empty();
+        new_text.push_str(&for_control_planes);
     }
     if lacks_line_end {
-        shared.pop();
+        new_text.pop();
     }
-    result.text = shared;
+    result.text = new_text;
     result
 }
 
@@ -215,14 +224,15 @@ fn assemble(marker: &str, rest: &str, new: &[String]) -> String {
 /// Whether a text has more than comments, empty lines and document markers.
 fn has_content(text: &str) -> bool {
     text.lines()
-        .any(|line| !is_filler(line) && !line.starts_with("---"))
+        .any(|line| !is_blank_or_comment(line) && !line.starts_with("---"))
 }
 
 /// Returns the documents of a patch that have a `kind`.
 pub(super) fn named_documents(text: &str) -> Vec<NamedDocument> {
     let documents = documents(&format!("{text}\n"));
     let named = documents.iter().filter_map(|document| {
-        let block = Block::parse(split_marker(document).1)?;
+        let (_, body) = split_marker(document);
+        let block = Block::parse(body)?;
         let text = |key| Some(block.get(key)?.value()?.as_str()?.to_owned());
         let mut id = text("kind")?;
         id.extend(text("name").map(|name| format!(" {name}")));
@@ -239,7 +249,7 @@ pub(super) fn has_new_format(text: &str) -> bool {
     named_documents(text).iter().any(|document| {
         let (kind, _) = kind_and_name(&document.id);
         // Older contracts also have a `ResolverConfig`, but without `hostDNS`.
-        table::is_new(kind) || (kind == RESOLVER && text.contains("hostDNS"))
+        table::is_new_kind(kind) || (kind == RESOLVER && text.contains("hostDNS"))
     })
 }
 
@@ -256,22 +266,24 @@ fn deleted_documents(text: &str) -> BTreeSet<String> {
 
 /// Whether a patch already keeps a part in the old format: it deletes the part's documents, and
 /// sets old fields of the part.
-pub(super) fn keeps(text: &str, part: &'static Part) -> bool {
-    // The first test is a cheap way to avoid parsing most patches.
-    part.documents
-        .iter()
-        .all(|id| text.contains(kind_and_name(id).0))
+pub(super) fn keeps_in_old_format(text: &str, part: &'static Part) -> bool {
+    // Searching for the kinds first is cheap, and avoids parsing most patches.
+    let mentions_kind = |id: &&str| {
+        let (kind, _) = kind_and_name(id);
+        text.contains(kind)
+    };
+    part.documents.iter().all(mentions_kind)
         && part
             .documents
             .iter()
             .all(|id| deleted_documents(text).contains(*id))
-        && !rewrite(text, &[part], Usage::Object, &Unknown)
+        && !rewrite(text, &[part], Usage::Object, &UnknownMachines)
             .kept
             .is_empty()
 }
 
 /// Walks through the main documents of a patch, and moves their deprecated fields out.
-struct Walk<'a> {
+struct Rewriter<'a> {
     keep: &'a [&'static Part],
     machines: &'a dyn Machines,
     has_new_format: bool,
@@ -280,11 +292,11 @@ struct Walk<'a> {
     /// The pieces that were moved out of the current main document.
     moved: Documents,
     /// The pieces that go into new patches, by the names of the machines that need them.
-    beside: BTreeMap<Vec<String>, Documents>,
+    targeted: BTreeMap<Vec<String>, Documents>,
     result: Rewritten,
 }
 
-impl Walk<'_> {
+impl Rewriter<'_> {
     /// Rewrites a main document. Returns its remaining text, or `None` if it is unchanged.
     fn rewrite_document(&mut self, block: &Block) -> Option<String> {
         let rest = self.rewrite_block("", block)?;
@@ -335,8 +347,8 @@ impl Walk<'_> {
         let kept = Part::of(path).filter(|part| self.keep.contains(part));
         if table::is_parent(path) {
             let rest = self.rewrite_parent(path, entry, kept.is_some());
-            let is_left = rest.as_deref().is_none_or(has_content);
-            if is_left && let Some(part) = kept {
+            let has_fields_left = rest.as_deref().is_none_or(has_content);
+            if has_fields_left && let Some(part) = kept {
                 self.result.kept.insert(part.name);
             }
             return rest;
@@ -347,7 +359,7 @@ impl Walk<'_> {
         }
         let (parent, _) = path.rsplit_once('.').unwrap_or(("machine", path));
         match fate {
-            None if REMAINING.contains(&parent) => None,
+            None if REMAINING_SECTIONS.contains(&parent) => None,
             Some(Fate::Hostname | Fate::StableName) if self.deleted.contains(HOSTNAME) => None,
             Some(Fate::Stays) => {
                 self.result.staying.insert(path.to_owned());
@@ -365,7 +377,12 @@ impl Walk<'_> {
     /// refused.
     fn translate(&mut self, path: &str, fate: Fate, entry: &Entry) -> Option<String> {
         match field::translate(path, fate, entry) {
-            Ok(pieces) => Some(pieces.into_iter().map(|piece| self.place(piece)).collect()),
+            Ok(pieces) => Some(
+                pieces
+                    .into_iter()
+                    .map(|piece| self.add_piece(piece))
+                    .collect(),
+            ),
             Err(why) => {
                 self.refuse(path, &why);
                 None
@@ -375,10 +392,10 @@ impl Walk<'_> {
 
     /// Adds a piece to this patch, or to a new patch. If no machine needs the piece, returns the
     /// comments that stay in its place.
-    fn place(&mut self, piece: Piece) -> String {
-        match self.machines.place(&piece) {
+    fn add_piece(&mut self, piece: Piece) -> String {
+        match self.machines.placement(&piece) {
             Placement::InPatch => self.moved.push(piece),
-            Placement::Beside(machines) => self.beside.entry(machines).or_default().push(piece),
+            Placement::Targeted(machines) => self.targeted.entry(machines).or_default().push(piece),
             Placement::Nowhere => return piece.as_comments(),
         }
         String::new()
@@ -389,7 +406,7 @@ impl Walk<'_> {
     fn delete_fields(&mut self, section: &str) -> String {
         // An `UnattendedInstallConfig` without fields is invalid, so delete the whole document.
         if section == "machine.install" {
-            return self.place(Piece::deletion(INSTALL, ""));
+            return self.add_piece(Piece::deletion(INSTALL, ""));
         }
         let deletion = Block::parse("it:\n  $patch: delete\n");
         let mut comments = String::new();
@@ -397,7 +414,7 @@ impl Walk<'_> {
             let is_kept = Part::of(path).is_some_and(|part| self.keep.contains(&part));
             if table::is_below(path, section)
                 && !is_kept
-                && self.machines.have(path)
+                && self.machines.any_has_field(path)
                 && let Some(entry) = deletion.as_ref().and_then(|block| block.get("it"))
             {
                 comments.extend(self.translate(path, *fate, entry));
@@ -409,9 +426,9 @@ impl Walk<'_> {
     /// Rewrites a section that contains deprecated fields. Returns its remaining text, or `None` if
     /// it is unchanged. If all fields move out, the section's comments move with the first field.
     fn rewrite_parent(&mut self, path: &str, entry: &Entry, is_kept: bool) -> Option<String> {
-        let may_remain = is_kept || REMAINING.contains(&path);
+        let may_remain = is_kept || REMAINING_SECTIONS.contains(&path);
         if entry.is_deletion() && !may_remain {
-            return Some(field::former(path, entry) + &self.delete_fields(path));
+            return Some(field::as_was_comment(path, entry) + &self.delete_fields(path));
         }
         // Keep the deletion of the section for the fields that do not move, and add deletions for
         // the fields that do. A patch that is already migrated has those deletions.
@@ -432,7 +449,7 @@ impl Walk<'_> {
             rest => rest?,
         };
         if has_content(&rest) {
-            return Some([entry.above.as_str(), entry.head(), "\n", &rest].concat());
+            return Some([entry.above.as_str(), entry.key_line(), "\n", &rest].concat());
         }
         let comments = comments_in(entry.comment().unwrap_or_default()) + &comments_in(&rest);
         // The comments above a top-level field describe the whole document, so they stay. Comments
@@ -441,7 +458,7 @@ impl Walk<'_> {
             return Some(entry.above.clone() + &comments);
         }
         self.moved
-            .comment(start, &(comments_in(&entry.above) + &comments));
+            .prepend_comments(start, &(comments_in(&entry.above) + &comments));
         Some(String::new())
     }
 
