@@ -31,6 +31,7 @@ mod tests {
 
     #[test]
     fn the_managers_show_an_apply_without_its_annotation() {
+        // The field managers, and whether a tool has applied the object.
         for (managers, want) in [
             (&["kubectl"][..], true),
             (&["kubectl-client-side-apply", "kubectl-replace"], true),

@@ -18,7 +18,7 @@ pub(crate) fn with_stack<T: Send>(run: impl FnOnce() -> T + Send) -> Option<T> {
 
 /// Converts JSON to a CEL value with signed integers, as Kubernetes does. The `cel` crate's own
 /// conversion makes positive numbers unsigned, so `replicas - 1` would fail.
-pub(crate) fn converted(value: &Value) -> cel::Value {
+pub(crate) fn to_cel(value: &Value) -> cel::Value {
     match value {
         Value::Null => cel::Value::Null,
         Value::Bool(flag) => (*flag).into(),
@@ -26,10 +26,10 @@ pub(crate) fn converted(value: &Value) -> cel::Value {
             .as_i64()
             .map_or_else(|| number.as_f64().unwrap_or_default().into(), Into::into),
         Value::String(text) => text.as_str().into(),
-        Value::Array(items) => items.iter().map(converted).collect::<Vec<_>>().into(),
+        Value::Array(items) => items.iter().map(to_cel).collect::<Vec<_>>().into(),
         Value::Object(fields) => fields
             .iter()
-            .map(|(key, value)| (key.clone(), converted(value)))
+            .map(|(key, value)| (key.clone(), to_cel(value)))
             .collect::<HashMap<_, _>>()
             .into(),
     }

@@ -17,20 +17,21 @@ impl<T> Default for Memory<T> {
 impl<T: Clone> Memory<T> {
     /// Returns what was found about a machine.
     pub fn get(&self, uid: &str) -> Option<T> {
-        self.known(uid, |found| found.clone())
+        self.with_existing(uid, |found| found.clone())
     }
 
-    /// Reads or changes what was found about a machine; `None` if nothing was.
-    pub fn known<R>(&self, uid: &str, with: impl FnOnce(&mut T) -> R) -> Option<R> {
-        self.lock().get_mut(&digest(uid)).map(with)
+    /// Calls `access` with what was found about a machine. Returns `None` if nothing was found yet.
+    pub fn with_existing<R>(&self, uid: &str, access: impl FnOnce(&mut T) -> R) -> Option<R> {
+        self.lock().get_mut(&digest(uid)).map(access)
     }
 
-    /// Adds to what was found about a machine.
-    pub fn note<R>(&self, uid: &str, with: impl FnOnce(&mut T) -> R) -> R
+    /// Calls `access` with what was found about a machine, starting from the default if nothing
+    /// was.
+    pub fn with_or_default<R>(&self, uid: &str, access: impl FnOnce(&mut T) -> R) -> R
     where
         T: Default,
     {
-        with(self.lock().entry(digest(uid)).or_default())
+        access(self.lock().entry(digest(uid)).or_default())
     }
 
     /// Replaces what was found about a machine.

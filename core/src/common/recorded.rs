@@ -1,9 +1,11 @@
-//! The proof that a destructive call was recorded [at-most-once].
+//! A type that proves that a destructive call to Talos was written to the API server before it is
+//! sent. A restarted controller then knows of the call, and does not repeat it [at-most-once].
 
-/// An order that is recorded in an object which the API server has stored.
+/// The arguments of a destructive call (the "order"), which an object in the API server records.
 ///
 /// Every call that stops, wipes, installs or bootstraps a machine requires this proof. Only this
-/// crate can create it, and does so from the stored object. Sending the order consumes the proof.
+/// crate can create the proof, and does so from the stored object. Sending the order consumes the
+/// proof.
 #[derive(Debug)]
 pub struct Recorded<T>(T);
 

@@ -83,6 +83,7 @@ mod tests {
     fn the_shutdown_for_a_power_cut_has_a_requester_without_admission() {
         const ICHOR: Option<&str> = Some("system:serviceaccount:lab:ichor-controller");
         const ALICE: Option<&str> = Some("alice");
+        // The name, the label, the recorded user, the expected words, and the expected user name.
         #[rustfmt::skip]
         let cases = [
             ("power-cut-1", AUTOMATIC, None, Some("the power-cut policy"), ICHOR),

@@ -6,11 +6,11 @@ use jiff::{Span, SpanRelativeTo, Timestamp, Unit};
 use std::time::Duration;
 
 /// Maximum duration: ten years. Longer ones are mistakes, and would overflow later calculations.
-const MAX: Duration = Duration::from_hours(10 * 366 * 24);
+const DURATION_MAX: Duration = Duration::from_hours(10 * 366 * 24);
 
-/// Truncates a time to whole seconds, as the API server does. A record with such a time is
-/// unchanged when it is read back.
-pub fn as_stored(time: Timestamp) -> Timestamp {
+/// Truncates a time to whole seconds, as the API server does. A status that has such a time is
+/// therefore unchanged when it is read back.
+pub fn truncate_to_seconds(time: Timestamp) -> Timestamp {
     Timestamp::from_second(time.as_second()).unwrap_or(time)
 }
 
@@ -23,7 +23,7 @@ pub fn parse_duration(text: &str) -> Result<Duration, String> {
         .total((Unit::Second, SpanRelativeTo::days_are_24_hours()))
         .map_err(|_| invalid())?;
     let duration = Duration::try_from_secs_f64(seconds).map_err(|_| invalid())?;
-    if duration > MAX {
+    if duration > DURATION_MAX {
         return Err(format!("{text:?} is longer than ten years"));
     }
     Ok(duration)

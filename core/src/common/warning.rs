@@ -1,7 +1,8 @@
 //! The warnings that admission returns for a request that it accepts.
 //!
-//! `ichor config validate` and the diff of a commit classify a warning by its kind, never by its
-//! text [prose-decides-nothing].
+//! `ichor config validate` and the comparison of a Git commit run the same checks as admission.
+//! They decide how to treat a warning by its [`WarningKind`], never by its text
+//! [prose-decides-nothing].
 
 use std::fmt;
 

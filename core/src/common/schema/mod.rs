@@ -17,6 +17,8 @@ use std::sync::{Mutex, PoisonError};
 
 /// Maximum number of characters of a name that are compared or quoted for a suggestion.
 const NAME_MAX: usize = 64;
+/// Maximum edit distance at which a known name is suggested for a wrong one.
+const TYPOS_MAX: usize = 2;
 
 /// Removes the labels and annotations whose value is null. The API server accepts them, but the
 /// Rust types of the objects cannot be deserialized with them.
@@ -101,7 +103,7 @@ impl Schemas {
         }
         let mut mistakes = check_metadata(&object["metadata"]);
         let rules = &mut self.rules;
-        let walked = with_stack(|| walk(schema, "", object, rules, &mut mistakes));
+        let walked = with_stack(|| check_value(schema, "", object, rules, &mut mistakes));
         if walked.is_none() {
             mistakes.push(Mistake::new("", "cannot be checked"));
         }
@@ -116,13 +118,13 @@ impl Schemas {
         let schema = self.by_kind.get(kind);
         let rules = &mut self.rules;
         let found =
-            schema.and_then(|schema| with_stack(|| walk_update(schema, "", old, new, rules)));
+            schema.and_then(|schema| with_stack(|| check_transition(schema, "", old, new, rules)));
         found.unwrap_or_else(|| vec![Mistake::new("", "cannot be checked")])
     }
 }
 
 /// Checks the CEL transition rules of a changed value, and of the fields below it.
-fn walk_update(
+fn check_transition(
     schema: &Value,
     path: &str,
     old: &Value,
@@ -134,7 +136,7 @@ fn walk_update(
     }
     let mut mistakes = rules.check_update(schema, path, old, new);
     for (name, schema) in schema["properties"].as_object().into_iter().flatten() {
-        mistakes.extend(walk_update(
+        mistakes.extend(check_transition(
             schema,
             &field_path(path, name),
             &old[name],
@@ -173,7 +175,9 @@ fn check_metadata(metadata: &Value) -> Vec<Mistake> {
             } else {
                 key.to_lowercase()
             };
-            if !is_label_key(&name) || (is_label && !value.as_str().is_none_or(is_label_value)) {
+            let has_bad_value =
+                is_label && value.as_str().is_some_and(|text| !is_label_value(text));
+            if !is_label_key(&name) || has_bad_value {
                 let text = "a name after its prefix, and the value of a label, have at most 63 letters, digits, \"-\", \"_\" and \".\"";
                 mistakes.push(Mistake::new(format!("metadata.{map}[{key}]"), text));
             }
@@ -184,7 +188,7 @@ fn check_metadata(metadata: &Value) -> Vec<Mistake> {
 
 /// Checks a value and everything below it, and sets defaults. Returns whether the value is
 /// well-formed. CEL rules expect that, so they are evaluated only on well-formed values.
-fn walk(
+fn check_value(
     schema: &Value,
     path: &str,
     value: &mut Value,
@@ -212,17 +216,17 @@ fn walk(
                     Some(schema) => (schema, field_path(path, name)),
                     None => (&schema["additionalProperties"], format!("{path}[{name}]")),
                 };
-                is_well_formed &= walk(schema, &path, value, rules, mistakes);
+                is_well_formed &= check_value(schema, &path, value, rules, mistakes);
             }
         }
         Value::Array(items) => {
             for (index, item) in items.iter_mut().enumerate() {
                 let path = format!("{path}[{index}]");
-                is_well_formed &= walk(&schema["items"], &path, item, rules, mistakes);
+                is_well_formed &= check_value(&schema["items"], &path, item, rules, mistakes);
             }
             let text = "is in the list twice; remove one, or give it another name";
-            let twice = repeated(schema, items);
-            mistakes.extend(twice.map(|index| Mistake::new(format!("{path}[{index}]"), text)));
+            let duplicates = duplicate_indices(schema, items);
+            mistakes.extend(duplicates.map(|index| Mistake::new(format!("{path}[{index}]"), text)));
         }
         _ => {}
     }
@@ -268,7 +272,7 @@ fn normalize_fields(
             fields.entry(name).or_insert_with(|| default.clone());
         }
     }
-    for name in texts(&schema["required"]).filter(|name| !fields.contains_key(*name)) {
+    for name in strings_in(&schema["required"]).filter(|name| !fields.contains_key(*name)) {
         // A misspelled or null field is also missing, but has already been reported.
         let suggestion = did_you_mean(name);
         let is_reported = |mistake: &Mistake| {
@@ -291,7 +295,7 @@ fn wrong_type(schema: &Value, value: &Value) -> Option<String> {
         ("object", _) if !value.is_object() => "a map of fields; check the indentation",
         _ => {
             let is_allowed = schema["enum"].as_array()?.contains(value);
-            let allowed: Vec<_> = texts(&schema["enum"]).collect();
+            let allowed: Vec<_> = strings_in(&schema["enum"]).collect();
             return (!is_allowed).then(|| format!("must be one of {}", allowed.join(", ")));
         }
     };
@@ -323,11 +327,11 @@ fn out_of_bounds(schema: &Value, value: &Value) -> Option<String> {
     if let Some(most) = schema[most].as_f64().filter(|limit| Some(*limit) < size) {
         return Some(format!("must {verb} at most {most}{unit}"));
     }
-    mismatch(schema["pattern"].as_str()?, value.as_str()?)
+    pattern_mismatch(schema["pattern"].as_str()?, value.as_str()?)
 }
 
 /// Returns a message if `text` does not match `pattern`. Each pattern is compiled only once.
-fn mismatch(pattern: &str, text: &str) -> Option<String> {
+fn pattern_mismatch(pattern: &str, text: &str) -> Option<String> {
     static COMPILED: Mutex<BTreeMap<String, Option<regex::Regex>>> = Mutex::new(BTreeMap::new());
     let mut compiled = COMPILED.lock().unwrap_or_else(PoisonError::into_inner);
     let entry = compiled.entry(pattern.to_owned());
@@ -337,11 +341,11 @@ fn mismatch(pattern: &str, text: &str) -> Option<String> {
 
 /// Returns the indices of duplicate items. In a list of type `set`, those equal an earlier item. In
 /// a list of type `map`, they have the same keys as an earlier item.
-fn repeated<'a>(schema: &'a Value, items: &'a [Value]) -> impl Iterator<Item = usize> {
+fn duplicate_indices<'a>(schema: &'a Value, items: &'a [Value]) -> impl Iterator<Item = usize> {
     let is_same = |left: &Value, right: &Value| match schema["x-kubernetes-list-type"].as_str() {
         Some("set") => left == right,
         Some("map") => {
-            texts(&schema["x-kubernetes-list-map-keys"]).all(|key| left[key] == right[key])
+            strings_in(&schema["x-kubernetes-list-map-keys"]).all(|key| left[key] == right[key])
         }
         _ => false,
     };
@@ -364,7 +368,10 @@ fn suggest<'a>(wrong: &str, known: impl Iterator<Item = &'a str>) -> String {
     let distances = known
         .iter()
         .map(|name| (strsim::osa_distance(&wrong, &name.to_lowercase()), name));
-    match distances.min().filter(|(distance, _)| *distance <= 2) {
+    match distances
+        .min()
+        .filter(|(distance, _)| *distance <= TYPOS_MAX)
+    {
         Some((_, name)) => did_you_mean(name),
         None => format!("the known ones are {}", known.join(", ")),
     }
@@ -374,7 +381,7 @@ fn did_you_mean(name: &str) -> String {
     format!("did you mean {}?", quoted(name, NAME_MAX))
 }
 
-fn texts(list: &Value) -> impl Iterator<Item = &str> {
+fn strings_in(list: &Value) -> impl Iterator<Item = &str> {
     list.as_array()
         .into_iter()
         .flatten()

@@ -3,7 +3,7 @@
 //! Of the functions that Kubernetes adds to CEL, only those that Ichor's rules use are available.
 
 use super::Mistake;
-use crate::common::expression::converted;
+use crate::common::expression::to_cel;
 use cel::extractors::This;
 use cel::objects::OptionalValue;
 use cel::{Context, DeclarationError, Env, Program};
@@ -24,7 +24,7 @@ pub(super) struct Rules {
     compiled: HashMap<String, Option<Program>>,
     /// The cached results of rules that call `matches()`, by rule and value. These rules are slow,
     /// because the `cel` crate compiles the regular expression in each evaluation.
-    matched: HashMap<(String, String), Option<bool>>,
+    cached_results: HashMap<(String, String), Option<bool>>,
 }
 
 impl Default for Rules {
@@ -35,7 +35,7 @@ impl Default for Rules {
         Self {
             environment: Arc::new(environment),
             compiled: HashMap::new(),
-            matched: HashMap::new(),
+            cached_results: HashMap::new(),
         }
     }
 }
@@ -44,7 +44,7 @@ impl Rules {
     /// Returns a mistake for each rule of `schema` that a new value breaks. Skips transition rules,
     /// which need the old value.
     pub(super) fn check(&mut self, schema: &Value, path: &str, value: &Value) -> Vec<Mistake> {
-        self.broken(schema, path, None, value)
+        self.broken_rules(schema, path, None, value)
     }
 
     /// Returns a mistake for each transition rule of `schema` that the change from `old` to `new`
@@ -56,12 +56,12 @@ impl Rules {
         old: &Value,
         new: &Value,
     ) -> Vec<Mistake> {
-        self.broken(schema, path, Some(old), new)
+        self.broken_rules(schema, path, Some(old), new)
     }
 
     /// Evaluates the transition rules if there is an `old` value, and the other rules if there is
     /// none. A rule that cannot be evaluated is reported as broken.
-    fn broken(
+    fn broken_rules(
         &mut self,
         schema: &Value,
         path: &str,
@@ -76,23 +76,30 @@ impl Rules {
             let text = |field: &str| rule[field].as_str().unwrap_or_default();
             let needs_old = text("rule").contains("oldSelf") && rule["optionalOldSelf"] != true;
             let path = format!("{path}{}", text("fieldPath"));
-            (needs_old == old.is_some() && self.holds(text("rule"), old, value) != Some(true))
-                .then(|| Mistake::new(path.trim_start_matches('.'), text("message")))
+            let is_applicable = needs_old == old.is_some();
+            let is_broken =
+                is_applicable && self.evaluate_cached(text("rule"), old, value) != Some(true);
+            is_broken.then(|| Mistake::new(path.trim_start_matches('.'), text("message")))
         });
         broken.collect()
     }
 
     /// Returns the result of a rule, from the cache if possible; `None` if the evaluation fails.
-    fn holds(&mut self, source: &str, old: Option<&Value>, value: &Value) -> Option<bool> {
+    fn evaluate_cached(
+        &mut self,
+        source: &str,
+        old: Option<&Value>,
+        value: &Value,
+    ) -> Option<bool> {
         if old.is_some() || !source.contains("matches(") {
             return self.evaluate(source, old, value);
         }
         let key = (source.to_owned(), value.to_string());
-        if let Some(known) = self.matched.get(&key) {
+        if let Some(known) = self.cached_results.get(&key) {
             return *known;
         }
         let result = self.evaluate(source, None, value);
-        self.matched.insert(key, result);
+        self.cached_results.insert(key, result);
         result
     }
 
@@ -103,12 +110,12 @@ impl Rules {
             .or_insert_with(|| self.environment.compile(source).ok());
         let mut context = Context::with_env(Arc::clone(&self.environment));
         add_functions(&mut context).ok()?;
-        context.add_variable_from_value("self", converted(value));
+        context.add_variable_from_value("self", to_cel(value));
         context.add_variable_from_value(
             "oldSelf",
             old.map_or_else(
                 || cel::Value::Opaque(Arc::new(OptionalValue::none())),
-                converted,
+                to_cel,
             ),
         );
         Some(program.as_ref()?.execute(&context).ok()? == cel::Value::Bool(true))
@@ -144,7 +151,7 @@ fn add_functions(context: &mut Context<'_, '_>) -> Result<(), DeclarationError> 
     })
 }
 
-/// Whether an address is not an IPv4-mapped IPv6 address, which Kubernetes rejects.
+/// Whether Kubernetes accepts an address. It rejects only IPv4-mapped IPv6 addresses.
 fn is_canonical(address: IpAddr) -> bool {
     address == address.to_canonical()
 }

@@ -16,7 +16,7 @@ pub struct LogLines {
     /// The bytes of the line that is not complete yet.
     line: Vec<u8>,
     /// Whether the incomplete line has exceeded [`LINE_MAX`].
-    is_cut: bool,
+    is_truncated: bool,
 }
 
 impl LogLines {
@@ -25,10 +25,12 @@ impl LogLines {
         let mut lines = Vec::new();
         for part in chunk.split_inclusive(|byte| *byte == b'\n') {
             let text = part.strip_suffix(b"\n").unwrap_or(part);
-            let room = LINE_MAX - self.line.len();
-            self.is_cut |= text.len() > room;
-            self.line.extend_from_slice(&text[..text.len().min(room)]);
-            if text.len() < part.len() {
+            let free_bytes = LINE_MAX - self.line.len();
+            self.is_truncated |= text.len() > free_bytes;
+            self.line
+                .extend_from_slice(&text[..text.len().min(free_bytes)]);
+            let ends_line = text.len() < part.len();
+            if ends_line {
                 lines.push(self.take_line());
             }
         }
@@ -41,11 +43,11 @@ impl LogLines {
     }
 
     fn take_line(&mut self) -> String {
-        let Self { line, is_cut } = std::mem::take(self);
+        let Self { line, is_truncated } = std::mem::take(self);
         let text = String::from_utf8_lossy(&line);
         let text = without_colours(text.trim_end_matches('\r')).replace('\t', "  ");
-        let mark = if is_cut { "…" } else { "" };
-        format!("{}{mark}", escape(&without_keys(&text)))
+        let ellipsis = if is_truncated { "…" } else { "" };
+        format!("{}{ellipsis}", escape(&without_keys(&text)))
     }
 }
 
@@ -71,6 +73,7 @@ mod tests {
 
     #[test]
     fn chunks_become_lines_of_plain_text() {
+        // The chunks of a log, and the expected lines.
         let cases: [(&[&[u8]], &[&str]); 7] = [
             (&[b"\x1b[35mDEBUG\x1b[0m cache\n"], &["DEBUG cache"]),
             (&[b"one\ntw", b"o\r\n\nthree"], &["one", "two", "", "three"]),

@@ -12,21 +12,24 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-/// Maximum number of characters that are shown.
+/// Maximum number of characters in a sanitized text.
 const REMOTE_MAX: usize = 512;
-/// Maximum number of bytes that are searched for secrets. The rest is dropped.
+/// Maximum number of bytes of a text that are searched for secrets. The rest of the text is
+/// dropped.
 const READ_MAX: usize = 16 << 10;
-/// Replaces a secret.
+/// The text that is shown in place of a secret.
 const HIDDEN: &str = "(hidden)";
-/// Parts of the names of fields and variables that hold credentials.
+/// The lengths of the two parts of a bootstrap token, such as `abcdef.0123456789abcdef`.
+const BOOTSTRAP_TOKEN_LENGTHS: [usize; 2] = [6, 16];
+/// A field or variable is taken for a credential if its name contains one of these words.
 const CREDENTIALS: [&str; 6] = ["pass", "secret", "token", "key", "auth", "credential"];
-/// The characters in which Talos quotes a value.
+/// The quotation marks that Talos puts around a value in its messages.
 const QUOTES: [char; 3] = ['"', '\'', '`'];
 
 /// Sanitizes an error, a warning or a condition from a verified peer. Secrets are recognized only
 /// by their form, so use a [`Redactor`] instead if the peer was sent any secret.
 pub fn remote(text: &str) -> String {
-    Redactor::default().quote(text)
+    Redactor::default().sanitize(text)
 }
 
 /// Removes the secrets of a configuration from what a machine says about it.
@@ -50,7 +53,7 @@ impl Redactor {
 
     /// Treats the values of a document from a Secret as secrets, whatever their fields are called.
     pub fn add_secret(&mut self, document: &Value) {
-        for (field, text) in leaves("", document) {
+        for (field, text) in scalar_values("", document) {
             // A very short value also occurs in many harmless lines, so it is treated as a
             // credential only if its own field is named like one.
             let field = if text.len() < 6 { field } else { "secret" };
@@ -61,10 +64,10 @@ impl Redactor {
     /// Adds the credentials in a document as secrets: the values of fields with names such as
     /// `password`, and the logins in URLs.
     pub fn add_credentials(&mut self, document: &Value) {
-        for (field, text) in leaves("", document) {
+        for (field, text) in scalar_values("", document) {
             if is_credential(field) {
                 self.add_spellings(field, &text);
-            } else if let Some(login) = login(&text) {
+            } else if let Some(login) = url_login(&text) {
                 self.add_spellings("password", &format!("://{login}@"));
             }
         }
@@ -77,7 +80,7 @@ impl Redactor {
             self.add_lines(field, &decoded);
         }
         // An HTTP client percent-decodes the login of a URL, and then sends it in base64.
-        if let Some(login) = login(text) {
+        if let Some(login) = url_login(text) {
             let login = percent_decode_str(login).decode_utf8_lossy();
             self.add_encodings("password", &login);
             if let Some((_, password)) = login.split_once(':') {
@@ -115,7 +118,7 @@ impl Redactor {
             self.add(field, line);
             // If the password in a URL contains `/`, `?` or `#`, an error quotes only a part of the
             // password.
-            for part in login(line)
+            for part in url_login(line)
                 .iter()
                 .flat_map(|login| login.split([':', '/', '?', '#']))
             {
@@ -123,7 +126,7 @@ impl Redactor {
             }
             // Kubernetes stores and logs the ID and the secret of a bootstrap token separately.
             if let Some((id, secret)) = line.split_once('.')
-                && (id.len(), secret.len()) == (6, 16)
+                && [id.len(), secret.len()] == BOOTSTRAP_TOKEN_LENGTHS
                 && is_credential(field)
             {
                 self.add(field, secret);
@@ -138,6 +141,8 @@ impl Redactor {
 
     fn add(&mut self, field: &str, text: &str) {
         let letters: String = letters(text).map(|(_, letter)| letter).collect();
+        // A short alphabetic value, or any very short one, may also be a word of an ordinary
+        // message.
         let is_plain = text.trim().chars().all(char::is_alphabetic) && letters.len() <= 12;
         let may_be_word = !is_credential(field) && (is_plain || letters.len() < 4);
         if !letters.is_empty() {
@@ -146,9 +151,9 @@ impl Redactor {
     }
 
     /// Returns the text as one line of bounded length, with its secrets hidden.
-    pub fn quote(&self, text: &str) -> String {
-        let text = beginning(text);
-        let mut secrets = self.find(text);
+    pub fn sanitize(&self, text: &str) -> String {
+        let text = searchable_prefix(text);
+        let mut secrets = self.find_known_secrets(text);
         secrets.extend(
             find_blocks(text)
                 .chain(find_keys(text))
@@ -161,9 +166,9 @@ impl Redactor {
     }
 
     /// Hides the known secrets in a whole file, and everything that looks like a secret. Unlike
-    /// [`Self::quote`], it neither joins lines nor shortens the text.
+    /// [`Self::sanitize`], it neither joins lines nor shortens the text.
     pub fn scrub(&self, text: &str) -> String {
-        let mut secrets = self.find(text);
+        let mut secrets = self.find_known_secrets(text);
         let mut start = 0;
         for whole in text.split_inclusive('\n') {
             let line = whole.trim_end();
@@ -178,20 +183,20 @@ impl Redactor {
 
     /// Finds the known secrets. Only letters and digits are compared, because a peer may quote,
     /// escape, indent or wrap a value.
-    fn find(&self, text: &str) -> Vec<Range<usize>> {
+    fn find_known_secrets(&self, text: &str) -> Vec<Range<usize>> {
         let mut plain = String::new();
         // For each byte of `plain`, its position in `text`.
-        let mut places = Vec::new();
+        let mut positions = Vec::new();
         for (at, letter) in letters(text) {
             plain.push(letter);
-            places.extend(at..at + letter.len_utf8());
+            positions.extend(at..at + letter.len_utf8());
         }
         let mut found = Vec::new();
         for (secret, may_be_word) in &self.secrets {
             for (at, _) in plain.match_indices(secret.as_str()) {
-                let place = places[at]..places[at + secret.len() - 1] + 1;
-                let before = &text[..place.start];
-                let after = &text[place.end..];
+                let range = positions[at]..positions[at + secret.len() - 1] + 1;
+                let before = &text[..range.start];
+                let after = &text[range.end..];
                 let is_inside_word = before.ends_with(char::is_alphanumeric)
                     && !before.ends_with("\\n")
                     || after.starts_with(char::is_alphanumeric);
@@ -199,8 +204,9 @@ impl Redactor {
                     && (after.is_empty() || after.starts_with(['"', '\'', '`', '\n']));
                 // A match that is quoted or assigned like a value is always hidden. Elsewhere, an
                 // ordinary word stays visible, and so does a short secret inside a longer word.
-                if is_value || !may_be_word && (!is_inside_word || secret.len() >= 8) {
-                    found.push(with_signs(text, place));
+                let is_short_part_of_word = is_inside_word && secret.len() < 8;
+                if is_value || !(*may_be_word || is_short_part_of_word) {
+                    found.push(with_adjacent_punctuation(text, range));
                 }
             }
         }
@@ -238,18 +244,18 @@ fn hide(text: &str, mut secrets: Vec<Range<usize>>) -> String {
 
 /// Returns the strings and numbers of a document, each with the name of its field. Skips
 /// `apiVersion`, `kind` and `op`, which only say what type of document it is.
-fn leaves<'a>(field: &'a str, value: &'a Value) -> Vec<(&'a str, String)> {
+fn scalar_values<'a>(field: &'a str, value: &'a Value) -> Vec<(&'a str, String)> {
     match value {
         _ if ["apiVersion", "kind", "op"].contains(&field) => Vec::new(),
         Value::String(text) => vec![(field, text.clone())],
         Value::Number(number) => vec![(field, number.to_string())],
         Value::Array(items) => items
             .iter()
-            .flat_map(|element| leaves(field, element))
+            .flat_map(|element| scalar_values(field, element))
             .collect(),
         Value::Object(fields) => fields
             .iter()
-            .flat_map(|(name, child)| leaves(name, child))
+            .flat_map(|(name, child)| scalar_values(name, child))
             .collect(),
         Value::Null | Value::Bool(_) => Vec::new(),
     }
@@ -268,7 +274,7 @@ fn escaped(text: &str, is_escaped: fn(char) -> bool, escape: fn(u32) -> String) 
 }
 
 /// Returns the `user:password` part of a URL.
-fn login(text: &str) -> Option<&str> {
+fn url_login(text: &str) -> Option<&str> {
     let (_, rest) = text.split_once("://")?;
     Some(rest.rsplit_once('@')?.0).filter(|login| !login.contains('\n'))
 }
@@ -280,7 +286,7 @@ fn is_credential(name: &str) -> bool {
 
 /// Returns at most [`READ_MAX`] bytes of a text. Cuts between words, because half of a secret would
 /// not be recognized.
-fn beginning(text: &str) -> &str {
+fn searchable_prefix(text: &str) -> &str {
     if text.len() <= READ_MAX {
         return text;
     }
@@ -297,10 +303,10 @@ fn letters(text: &str) -> impl Iterator<Item = (usize, char)> {
 }
 
 /// Extends the range of a secret over the adjacent punctuation, which may belong to the secret.
-fn with_signs(text: &str, place: Range<usize>) -> Range<usize> {
+fn with_adjacent_punctuation(text: &str, range: Range<usize>) -> Range<usize> {
     let is_sign = |sign: char| "!#$%&*+?@^_~".contains(sign);
-    let after = text[place.end..].trim_start_matches(|sign| is_sign(sign) || sign == '=');
-    text[..place.start].trim_end_matches(is_sign).len()..text.len() - after.len()
+    let after = text[range.end..].trim_start_matches(|sign| is_sign(sign) || sign == '=');
+    text[..range.start].trim_end_matches(is_sign).len()..text.len() - after.len()
 }
 
 /// Finds PEM blocks, and the truncated values that the YAML decoder of Talos quotes in its errors.
@@ -323,11 +329,11 @@ fn find_keys(text: &str) -> impl Iterator<Item = Range<usize>> {
         let is_random = capitals * 5 >= word.len() && word.contains(char::is_lowercase);
         // A key of 32 bytes is 43 characters of base64, followed by `=`.
         let is_key = word.len() == 43 && text[run.end..].starts_with('=');
-        (is_key || is_random && word.len() >= 32).then(|| with_signs(text, run))
+        (is_key || is_random && word.len() >= 32).then(|| with_adjacent_punctuation(text, run))
     });
     let tokens = runs(text, ".").filter(|run| {
         let parts = text[run.clone()].trim_end_matches('.').split('.');
-        parts.map(str::len).eq([6, 16])
+        parts.map(str::len).eq(BOOTSTRAP_TOKEN_LENGTHS)
     });
     base64.chain(tokens)
 }

@@ -56,7 +56,7 @@ fn the_secrets_of_a_configuration_are_removed_in_every_spelling() {
             "cannot construct !!str `(hidden)...` into int",
         ),
     ] {
-        assert_eq!(redactor.quote(text), want);
+        assert_eq!(redactor.sanitize(text), want);
     }
 }
 
@@ -65,7 +65,7 @@ fn the_reason_remains() {
     let redactor = Redactor::of(CONFIGURATION).expect("a configuration");
     let nested = "1 error occurred:\n\t* v1alpha1.Config: 1 error occurred:\n\t* field \"port\" is wrong\n\n\n";
     assert_eq!(
-        redactor.quote(nested),
+        redactor.sanitize(nested),
         "v1alpha1.Config: field \"port\" is wrong"
     );
     for text in [
@@ -76,7 +76,7 @@ fn the_reason_remains() {
         "open /var/lib/kubelet/pods/volumes/kubernetes/projected: no such file",
         "Get \"https://example.com/v2/a@sha256:0a1b\": größer",
     ] {
-        assert_eq!(redactor.quote(text), text);
+        assert_eq!(redactor.sanitize(text), text);
     }
     assert!(Redactor::of("{").is_none());
 }

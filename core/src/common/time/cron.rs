@@ -15,7 +15,7 @@ use jiff::{Timestamp, Zoned};
 /// Start of the year 4900, from which the checks search for occurrences. Any year would do, because
 /// schedules contain none. croner stops searching in the year 5000, so with this late start a
 /// schedule that never occurs is detected in milliseconds.
-const START: Timestamp = Timestamp::constant(92_461_910_400, 0);
+const SEARCH_START: Timestamp = Timestamp::constant(92_461_910_400, 0);
 
 const DESCRIPTORS: [(&str, &str); 7] = [
     ("@hourly", "0 * * * *"),
@@ -85,7 +85,7 @@ impl Schedule {
     /// Parses a stored schedule. This is more lenient than [`Self::check`], so that schedules which
     /// earlier releases accepted keep working.
     pub fn parse(text: &str) -> Option<Self> {
-        let words: Vec<_> = expand(text).split_whitespace().collect();
+        let words: Vec<_> = expand_descriptor(text).split_whitespace().collect();
         let text = match words[..] {
             ["@every", interval] => {
                 let seconds = parse_duration(interval).ok()?.as_secs();
@@ -106,7 +106,7 @@ impl Schedule {
     /// Checks that a new schedule is valid and occurs at least once. The error names the wrong
     /// field.
     pub fn check(text: &str) -> Result<(), String> {
-        let words: Vec<_> = expand(text).split_whitespace().collect();
+        let words: Vec<_> = expand_descriptor(text).split_whitespace().collect();
         let why = match words[..] {
             [first, ..] if first.contains("TZ=") => {
                 "must not have a time zone; set timeZone instead"
@@ -118,7 +118,7 @@ impl Schedule {
             }
             [_, _, _, _, _] => {
                 check_fields(&words)?;
-                let start = START.to_zoned(TimeZone::UTC);
+                let start = SEARCH_START.to_zoned(TimeZone::UTC);
                 if Self::parse(text)
                     .and_then(|schedule| schedule.after(&start))
                     .is_some()
@@ -151,8 +151,8 @@ impl Schedule {
     /// The first 300 occurrences are enough: they span more than a day, unless some of them are
     /// less than five minutes apart.
     pub fn shortest_minutes(&self) -> Option<i64> {
-        let end_of_week = START.as_second() + 7 * 24 * 3600;
-        let first = self.after(&START.to_zoned(TimeZone::UTC));
+        let end_of_week = SEARCH_START.as_second() + 7 * 24 * 3600;
+        let first = self.after(&SEARCH_START.to_zoned(TimeZone::UTC));
         let times: Vec<i64> = std::iter::successors(first, |time| self.after(time))
             .map(|time| time.timestamp().as_second())
             .take_while(|time| *time < end_of_week)
@@ -164,7 +164,7 @@ impl Schedule {
 }
 
 /// Replaces a descriptor such as `@daily` with its fields.
-fn expand(text: &str) -> &str {
+fn expand_descriptor(text: &str) -> &str {
     DESCRIPTORS
         .iter()
         .find(|(name, _)| name.eq_ignore_ascii_case(text.trim()))
@@ -174,6 +174,7 @@ fn expand(text: &str) -> &str {
 /// Checks each field separately, because croner's errors do not say which field is wrong.
 fn check_fields(texts: &[&str]) -> Result<(), String> {
     for (index, (field, text)) in FIELDS.iter().zip(texts).enumerate() {
+        // Parse a schedule in which all other fields match everything.
         let mut alone = ["*"; 5];
         alone[index] = text;
         if !field.has_known_words(text) || Schedule::parse(&alone.join(" ")).is_none() {
@@ -210,7 +211,7 @@ impl Field {
     /// as January, or as the first day of a month.
     fn has_known_words(&self, text: &str) -> bool {
         let text = text.to_ascii_lowercase();
-        let is_known = |value: &str| {
+        let is_allowed = |value: &str| {
             let letters = value.trim_start_matches(|character: char| character.is_ascii_digit());
             let word = if ["l", "w"].contains(&letters) {
                 letters
@@ -220,6 +221,6 @@ impl Field {
             letters.is_empty() || self.words.split(' ').any(|known| known == word)
         };
         let mut values = text.split([',', '-', '/', '#', '+', '*', '?']);
-        text.contains(|character| character != ',') && values.all(is_known)
+        text.contains(|character| character != ',') && values.all(is_allowed)
     }
 }
