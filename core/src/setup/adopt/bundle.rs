@@ -52,10 +52,11 @@ pub fn bundle_of<'a>(members: impl IntoIterator<Item = &'a Member>) -> Result<St
     control_planes.sort_by_cached_key(|member| {
         let own = Keys::of_config(&member.config);
         let shared_by = all_keys.iter().filter(|keys| **keys == own).count();
-        Reverse((Encryption::of(&member.config).key_names().len(), shared_by))
+        let key_count = Encryption::of(&member.config).key_names().len();
+        Reverse((key_count, shared_by))
     });
     let first = control_planes.first().ok_or(NoBundle::NoControlPlane)?;
-    if !has_key(&first.config) {
+    if !has_encryption_key(&first.config) {
         return Err(NoBundle::Unencrypted);
     }
     let bundle = Keys::bundle_in(&first.config).or_else(|field| {
@@ -74,7 +75,11 @@ pub fn bundle_of<'a>(members: impl IntoIterator<Item = &'a Member>) -> Result<St
 pub(super) fn remedy(input: &Input<'_>) -> String {
     let control_planes = control_planes(input.members);
     let is_stored = input.stored.cluster.is_some();
-    if !is_stored && !control_planes.iter().any(|member| has_key(&member.config)) {
+    if !is_stored
+        && !control_planes
+            .iter()
+            .any(|member| has_encryption_key(&member.config))
+    {
         return UNENCRYPTED.to_owned();
     }
     let groups = describe_key_groups(&control_planes);
@@ -102,7 +107,7 @@ fn control_planes<'a>(members: impl IntoIterator<Item = &'a Member>) -> Vec<&'a 
         .collect()
 }
 
-fn has_key(config: &Config) -> bool {
+fn has_encryption_key(config: &Config) -> bool {
     !Encryption::of(config).key_names().is_empty()
 }
 
@@ -110,11 +115,11 @@ fn has_key(config: &Config) -> bool {
 fn describe_key_groups(control_planes: &[&Member]) -> Vec<String> {
     let mut groups: Vec<(&Config, Vec<String>)> = Vec::new();
     for Member { name, config, .. } in control_planes {
-        let same = groups.iter_mut().find(|(other, _)| {
+        let existing = groups.iter_mut().find(|(other, _)| {
             Encryption::of(other).has_same_keys(&Encryption::of(config))
                 && Issuers::of(other) == Issuers::of(config)
         });
-        match same {
+        match existing {
             Some((_, names)) => names.push(name.clone()),
             None => groups.push((config, vec![name.clone()])),
         }

@@ -9,7 +9,7 @@ use ichor_machineconfig::CONTRACTS;
 use std::cmp::Reverse;
 
 /// Maximum number of members that are rendered with each candidate. Control planes come first.
-const SAMPLE: usize = 24;
+const SAMPLE_SIZE: usize = 24;
 
 /// Returns the TalosCluster that describes the members best, or `None` without a control plane.
 ///
@@ -31,7 +31,7 @@ pub(super) fn choose(
         .iter()
         .filter_map(|member| Minor::of(&member.talos_version))
         .min();
-    let sample = members.get(..SAMPLE).unwrap_or(members);
+    let sample = members.get(..SAMPLE_SIZE).unwrap_or(members);
     let count_settings = |cluster: &TalosCluster| -> usize {
         sample
             .iter()
@@ -40,7 +40,7 @@ pub(super) fn choose(
             .sum()
     };
     // No patch can change the networks of a cluster, and one control plane may have other networks
-    // than the rest. So try the networks of each control plane.
+    // than the rest. So try each control plane as the model from which the spec is derived.
     let mut models = control_planes.clone();
     models.dedup_by_key(|model| networks(&model.config));
     let contracts = CONTRACTS
@@ -60,15 +60,15 @@ pub(super) fn choose(
         Some(cluster)
     });
     candidates.min_by_key(|cluster| {
-        let roles: Vec<_> = sample
+        let adoptable_roles: Vec<_> = sample
             .iter()
             .filter(|member| renderer.describe(cluster, member).is_ok())
             .map(|member| member.role())
             .collect();
-        let lacks_control_plane = !roles.contains(&MachineRole::ControlPlane);
+        let lacks_control_plane = !adoptable_roles.contains(&MachineRole::ControlPlane);
         (
             lacks_control_plane,
-            Reverse(roles.len()),
+            Reverse(adoptable_roles.len()),
             count_settings(cluster),
         )
     })

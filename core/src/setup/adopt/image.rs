@@ -3,7 +3,7 @@
 //! [keep-what-runs].
 
 use super::Member;
-use super::topics::has_own_arguments;
+use super::topics::has_machine_specific_arguments;
 use crate::config::configuration::install_image;
 use crate::config::image::{
     EMPTY_SCHEMATIC, Installer, Origin, PUBLIC_FACTORY, Source, factory_url, running_schematic,
@@ -13,7 +13,7 @@ use ichor_crds::{Install, TalosClusterSpec};
 
 /// Writes the Image Factory and the image of the control plane `model` into the cluster's spec. The
 /// image is left out if it is the default, or if other machines must not inherit it.
-pub(super) fn describe_cluster(spec: &mut TalosClusterSpec, model: &Member, members: &[Member]) {
+pub(super) fn set_cluster_image(spec: &mut TalosClusterSpec, model: &Member, members: &[Member]) {
     let factory = model
         .factory
         .as_deref()
@@ -38,9 +38,11 @@ pub(super) fn describe_cluster(spec: &mut TalosClusterSpec, model: &Member, memb
     let with_same_schematic = members
         .iter()
         .filter(|member| member.image.definition == *definition);
-    let is_machine_specific =
-        definition.as_deref().is_some_and(has_own_arguments) && with_same_schematic.count() == 1;
-    if is_default(model) || !all_have_names || is_machine_specific {
+    let is_machine_specific = definition
+        .as_deref()
+        .is_some_and(has_machine_specific_arguments)
+        && with_same_schematic.count() == 1;
+    if runs_default_image(model) || !all_have_names || is_machine_specific {
         return;
     }
     match image_name(model, spec) {
@@ -52,18 +54,22 @@ pub(super) fn describe_cluster(spec: &mut TalosClusterSpec, model: &Member, memb
 
 /// Writes the image that a member runs into its `spec.install`, unless the cluster's spec already
 /// describes that image.
-pub(super) fn describe_machine(install: &mut Install, member: &Member, cluster: &TalosClusterSpec) {
+pub(super) fn set_machine_image(
+    install: &mut Install,
+    member: &Member,
+    cluster: &TalosClusterSpec,
+) {
     let is_described = match (
         Source::of_cluster(cluster).ok().flatten(),
         configured_image(member),
     ) {
-        (None, _) => is_default(member),
+        (None, _) => runs_default_image(member),
         (Some(Source::Image(shared)), Some(own)) => {
             Installer::parse(&shared).repository == own.repository
         }
         (Some(Source::Image(shared)), None) => is_installer_of(&shared, member),
         (Some(Source::Schematic(shared)), own) => {
-            own.is_none() && mirror(member).is_none() && shared.has_built(&member.image)
+            own.is_none() && mirror_registry(member).is_none() && shared.has_built(&member.image)
         }
     };
     if is_described {
@@ -79,12 +85,13 @@ pub(super) fn describe_machine(install: &mut Install, member: &Member, cluster: 
 /// Whether an installer has the schematic, the platform and the Secure Boot variant of a machine.
 fn is_installer_of(image: &str, member: &Member) -> bool {
     let installer = Installer::parse(image);
-    let runs = &member.image;
+    let running = &member.image;
     if installer.origin() == Origin::Stock {
-        let is_plain = runs.platform.as_deref() == Some("metal") && runs.secure_boot != Some(true);
-        return is_plain && is_default(member);
+        let is_plain =
+            running.platform.as_deref() == Some("metal") && running.secure_boot != Some(true);
+        return is_plain && runs_default_image(member);
     }
-    let own = same_image(runs, installer.own_registry(), &member.talos_version);
+    let own = same_image(running, installer.own_registry(), &member.talos_version);
     own.is_ok_and(|name| Installer::parse(&name).repository == installer.repository)
 }
 
@@ -96,10 +103,10 @@ enum ImageName {
 
 /// Whether a machine runs plain Talos from the default registries. The specs then need no image,
 /// and new machines install the image that they have booted.
-fn is_default(member: &Member) -> bool {
+fn runs_default_image(member: &Member) -> bool {
     running_schematic(&member.image) == Some(EMPTY_SCHEMATIC)
         && configured_image(member).is_none()
-        && mirror(member).is_none()
+        && mirror_registry(member).is_none()
 }
 
 /// Returns how a spec can name the image that a machine runs, or `None` if it cannot. A schematic
@@ -112,16 +119,16 @@ fn image_name(member: &Member, cluster: &TalosClusterSpec) -> Option<ImageName> 
             .unwrap_or_else(|_| configured.name.to_owned());
         return Some(ImageName::Image(image));
     }
-    let runs = &member.image;
-    let mirror = mirror(member);
-    let host = runs.factory.as_deref().unwrap_or(PUBLIC_FACTORY);
+    let running = &member.image;
+    let mirror = mirror_registry(member);
+    let host = running.factory.as_deref().unwrap_or(PUBLIC_FACTORY);
     let has_same_factory = factory_url(cluster).ends_with(&format!("//{host}"));
-    match &runs.definition {
+    match &running.definition {
         Some(text) if has_same_factory && mirror.is_none() => {
             Some(ImageName::Schematic(text.clone()))
         }
-        None if running_schematic(runs) != Some(EMPTY_SCHEMATIC) => None,
-        _ => same_image(runs, mirror, &member.talos_version)
+        None if running_schematic(running) != Some(EMPTY_SCHEMATIC) => None,
+        _ => same_image(running, mirror, &member.talos_version)
             .ok()
             .map(ImageName::Image),
     }
@@ -131,22 +138,22 @@ fn image_name(member: &Member, cluster: &TalosClusterSpec) -> Option<ImageName> 
 /// That requires a running image that is not from a factory, and an installer that is either
 /// private or a mirror of the stock installer.
 fn configured_image(member: &Member) -> Option<Installer<'_>> {
-    let runs = &member.image;
+    let running = &member.image;
     let installer = Installer::parse(install_image(&member.config)?);
     let may_be_source = match installer.origin() {
         Origin::Private => true,
         Origin::Stock => {
-            let is_plain = runs.extensions.is_empty() && runs.secure_boot != Some(true);
+            let is_plain = running.extensions.is_empty() && running.secure_boot != Some(true);
             is_plain && !installer.name.starts_with("ghcr.io/")
         }
         Origin::Factory { .. } => false,
     };
-    (runs.schematic.is_none() && may_be_source).then_some(installer)
+    (running.schematic.is_none() && may_be_source).then_some(installer)
 }
 
 /// Returns the registry of the installer in a machine's configuration, if that registry is neither
 /// the public factory nor the factory that built the running image.
-fn mirror(member: &Member) -> Option<&str> {
+fn mirror_registry(member: &Member) -> Option<&str> {
     Installer::parse(install_image(&member.config)?)
         .own_registry()
         .filter(|registry| member.image.factory.as_deref() != Some(registry))

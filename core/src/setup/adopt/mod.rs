@@ -36,7 +36,7 @@ use ichor_crds::{
 };
 use ichor_machineconfig::{Config, Keys, Secrets, Setting, network};
 use kube::ResourceExt;
-use own::Kept;
+use own::FilePatches;
 use render::Renderer;
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::net::IpAddr;
@@ -74,7 +74,7 @@ pub struct Stored {
     pub machines: Vec<TalosMachine>,
     /// All patches.
     pub patches: Vec<TalosConfigPatch>,
-    /// All storages.
+    /// All TalosStorages.
     pub storages: Vec<TalosStorage>,
 }
 
@@ -179,28 +179,28 @@ struct Described<'a> {
 /// new control planes would otherwise lack the settings of that role. If no control plane can be
 /// adopted, the error has the blocked members.
 pub fn plan(input: &Input<'_>) -> Result<Plan, Vec<Blocked>> {
-    let fixed = input.fixed_cluster();
+    let fixed_cluster = input.fixed_cluster();
     // An unfinished earlier adoption may have left patches behind. Those are derived again.
-    let (earlier, kept): (Vec<_>, Vec<_>) = input.stored.patches.iter().partition(|patch| {
+    let (leftovers, kept): (Vec<_>, Vec<_>) = input.stored.patches.iter().partition(|patch| {
         let is_from_adoption = patch
             .labels()
             .get(ADOPTED)
             .is_some_and(|cluster| cluster == input.cluster);
-        fixed.is_none() && is_from_adoption
+        fixed_cluster.is_none() && is_from_adoption
     });
     let renderer = Renderer::new(input, &kept);
-    let (members, mut blocked) = eligible(input, &renderer);
-    let Some(cluster) = fixed
+    let (members, mut blocked) = split_by_eligibility(input, &renderer);
+    let Some(cluster) = fixed_cluster
         .cloned()
         .or_else(|| cluster::choose(input, &renderer, &members))
     else {
         return Err(blocked);
     };
-    let Kept {
+    let FilePatches {
         cluster,
         mut patches,
         mut notes,
-    } = own::keep(input, &renderer, cluster, &members);
+    } = own::convert_files(input, &renderer, cluster, &members);
     // Render with the user's files from here on, so that only the remaining settings are derived.
     let files: Vec<_> = patches.iter().map(Derived::with_text).collect();
     let kept: Vec<_> = kept.iter().copied().chain(&files).collect();
@@ -208,7 +208,7 @@ pub fn plan(input: &Input<'_>) -> Result<Plan, Vec<Blocked>> {
     let mut described = Vec::new();
     let mut known = Vec::new();
     for member in members {
-        if fixed.is_some() && renderer.is_known(&cluster, member) {
+        if fixed_cluster.is_some() && renderer.is_already_managed(&cluster, member) {
             known.push(member.name.clone());
             continue;
         }
@@ -221,16 +221,14 @@ pub fn plan(input: &Input<'_>) -> Result<Plan, Vec<Blocked>> {
         .iter()
         .map(|description| description.member)
         .collect();
-    notes.extend(notes::about(input, &describable));
-    notes.extend(
-        described
-            .iter_mut()
-            .filter_map(|description| specs::hold_if_outdated(&cluster, description)),
-    );
+    notes.extend(notes::warnings(input, &describable));
+    for description in &mut described {
+        notes.extend(specs::hold_if_outdated(&cluster, description));
+    }
     notes.extend(described.iter().filter_map(|description| {
-        notes::dropped_taints(description, renderer.stored(description.member)?)
+        notes::dropped_taints(description, renderer.stored_machine(description.member)?)
     }));
-    let derived = patches::share(input, &kept, &mut described, fixed.is_none());
+    let derived = patches::group_settings(input, &kept, &mut described, fixed_cluster.is_none());
     let machines = verify_all(
         input,
         &renderer,
@@ -250,7 +248,7 @@ pub fn plan(input: &Input<'_>) -> Result<Plan, Vec<Blocked>> {
         .iter()
         .map(|patch| patch.object.name_any())
         .collect();
-    let stale = earlier
+    let stale = leftovers
         .into_iter()
         .filter(|patch| !patch_names.contains(&patch.name_any()));
     let approved = input.stored.machines.iter().filter(|machine| {
@@ -260,7 +258,7 @@ pub fn plan(input: &Input<'_>) -> Result<Plan, Vec<Blocked>> {
     let plan = Plan {
         approved: approved.map(ResourceExt::name_any).collect(),
         notes,
-        takes_over: fixed.is_none(),
+        takes_over: fixed_cluster.is_none(),
         stale: stale.cloned().collect(),
         cluster,
         patches,
@@ -323,7 +321,7 @@ impl Plan {
 
     /// Returns the names of the approved TalosMachines that are not adopted. Once Ichor takes over
     /// the cluster, it would manage these machines too, and could install or change them.
-    pub fn left_out(&self) -> Vec<String> {
+    pub fn unadopted_approved_machines(&self) -> Vec<String> {
         if !self.takes_over {
             return Vec::new();
         }
@@ -381,7 +379,10 @@ impl Member {
 
 /// Splits the members into those that may be adopted and those with an [`obstacle`]. The former are
 /// sorted with the control planes first, and then by name.
-fn eligible<'a>(input: &Input<'a>, renderer: &Renderer<'_>) -> (Vec<&'a Member>, Vec<Blocked>) {
+fn split_by_eligibility<'a>(
+    input: &Input<'a>,
+    renderer: &Renderer<'_>,
+) -> (Vec<&'a Member>, Vec<Blocked>) {
     let mut uuid_counts: HashMap<&str, usize> = HashMap::new();
     for member in input.members {
         *uuid_counts.entry(&member.identity.uuid).or_default() += 1;
@@ -390,7 +391,7 @@ fn eligible<'a>(input: &Input<'a>, renderer: &Renderer<'_>) -> (Vec<&'a Member>,
     let mut blocked = Vec::new();
     for member in input.members {
         let is_unique = uuid_counts.get(member.identity.uuid.as_str()) == Some(&1);
-        match obstacle(input, member, renderer.stored(member), is_unique) {
+        match obstacle(input, member, renderer.stored_machine(member), is_unique) {
             Some(why) => blocked.push(Blocked::of(member, Cause::Other(why))),
             None => members.push(member),
         }
@@ -436,7 +437,9 @@ fn obstacle(
             "it has no {missing}, which Ichor needs to identify a machine. {NOT_IN_DOCKER}"
         ));
     }
-    if !is_unique || identity.compare(identity) != IdentityMatch::Same {
+    // An identity that cannot tell machines apart does not even match itself.
+    let is_identifiable = identity.compare(identity) == IdentityMatch::Same;
+    if !is_unique || !is_identifiable {
         // If this machine is already approved, advise a new UUID for the other board. With a new
         // UUID, this machine would no longer match its TalosMachine.
         let is_approved = stored.is_some_and(|known| {

@@ -8,7 +8,7 @@ use ichor_machineconfig::Config;
 use std::collections::BTreeSet;
 
 /// Returns the warnings about these members.
-pub(super) fn about(input: &Input<'_>, members: &[&Member]) -> Vec<String> {
+pub(super) fn warnings(input: &Input<'_>, members: &[&Member]) -> Vec<String> {
     let names_where = |matches: &dyn Fn(&Config) -> bool| {
         let names: Vec<String> = members
             .iter()

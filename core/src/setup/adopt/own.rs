@@ -34,7 +34,7 @@ struct Candidate<'a> {
 }
 
 /// The patches made from the files.
-pub(super) struct Kept {
+pub(super) struct FilePatches {
     /// The cluster for which the patches were checked. It may have lost `spec.certSANs`.
     pub cluster: TalosCluster,
     pub patches: Vec<Derived>,
@@ -47,13 +47,13 @@ pub(super) struct Kept {
 /// A patch appends to a list. A file that sets `certSANs` would therefore repeat the names in the
 /// spec of the cluster, and match no machine. So if a file is left out and the adoption writes the
 /// cluster, the files are tried again without those names in the spec.
-pub(super) fn keep(
+pub(super) fn convert_files(
     input: &Input<'_>,
     renderer: &Renderer<'_>,
     cluster: TalosCluster,
     members: &[&Member],
-) -> Kept {
-    let kept = keep_for(input, renderer, cluster, members);
+) -> FilePatches {
+    let kept = convert_with_spec(input, renderer, cluster, members);
     if kept.notes.is_empty()
         || kept.cluster.spec.cert_sans.is_empty()
         || input.fixed_cluster().is_some()
@@ -62,7 +62,7 @@ pub(super) fn keep(
     }
     let mut without_sans = kept.cluster.clone();
     without_sans.spec.cert_sans.clear();
-    let other = keep_for(input, renderer, without_sans, members);
+    let other = convert_with_spec(input, renderer, without_sans, members);
     if other.notes.len() < kept.notes.len() {
         other
     } else {
@@ -71,21 +71,21 @@ pub(super) fn keep(
 }
 
 /// Tries the files in order with one spec of the cluster.
-fn keep_for(
+fn convert_with_spec(
     input: &Input<'_>,
     renderer: &Renderer<'_>,
     cluster: TalosCluster,
     members: &[&Member],
-) -> Kept {
-    let is_whole = input.fixed_cluster().is_none();
+) -> FilePatches {
+    let covers_whole_cluster = input.fixed_cluster().is_none();
     let candidates: Vec<_> = if input.files.is_empty() {
         Vec::new()
     } else {
         members
             .iter()
-            .filter(|member| is_whole || !renderer.is_known(&cluster, member))
+            .filter(|member| covers_whole_cluster || !renderer.is_already_managed(&cluster, member))
             .filter_map(|&member| {
-                let objects = renderer.plain_objects(&cluster, member)?;
+                let objects = renderer.minimal_objects(&cluster, member)?;
                 let config = objects.render(Some(&member.config), input.secrets).ok()?;
                 Some(Candidate {
                     member,
@@ -95,27 +95,27 @@ fn keep_for(
             })
             .collect()
     };
-    let mut keeper = Keeper {
+    let mut converter = FileConverter {
         input,
         cluster: &cluster,
-        is_whole,
+        covers_whole_cluster,
         candidates,
         names: renderer
-            .kept()
+            .kept_patches()
             .iter()
             .map(|patch| patch.name_any())
             .collect(),
     };
-    let first = patches::next_priority(input, renderer.kept()).unwrap_or(FIRST_PRIORITY);
+    let first = patches::next_priority(input, renderer.kept_patches()).unwrap_or(FIRST_PRIORITY);
     let mut kept = Vec::new();
     let mut notes = Vec::new();
     for (priority, file) in (first..).zip(input.files) {
-        match keeper.keep(file, priority.min(patches::PRIORITY_MAX)) {
+        match converter.convert(file, priority.min(patches::PRIORITY_MAX)) {
             Ok(patches) => kept.extend(patches),
             Err(why) => notes.push(format!("{} is not kept: {why}", file.path)),
         }
     }
-    Kept {
+    FilePatches {
         cluster,
         patches: kept,
         notes,
@@ -123,20 +123,20 @@ fn keep_for(
 }
 
 /// Applies the files to the candidates, one file after another.
-struct Keeper<'a> {
+struct FileConverter<'a> {
     input: &'a Input<'a>,
     cluster: &'a TalosCluster,
     /// Whether the candidates are all machines of the cluster.
-    is_whole: bool,
+    covers_whole_cluster: bool,
     candidates: Vec<Candidate<'a>>,
     /// The patch names that are taken.
     names: HashSet<String>,
 }
 
-impl Keeper<'_> {
+impl FileConverter<'_> {
     /// Returns the patches for a file, or the reason why the file is not kept. There is usually one
     /// patch, and more if no single target covers the matching machines.
-    fn keep(&mut self, file: &OwnFile, priority: i32) -> Result<Vec<Derived>, String> {
+    fn convert(&mut self, file: &OwnFile, priority: i32) -> Result<Vec<Derived>, String> {
         if file.text.len() > patches::TEXT_MAX {
             return Err(format!(
                 "a patch may have at most {} KiB",
@@ -149,14 +149,14 @@ impl Keeper<'_> {
             path: file.path.clone(),
         };
         let patch = Patch::parse(&file.text).map_err(|error| error.without_names())?;
-        let reason = secrecy::of_file(&file.text, &patch, contract_of(&self.cluster.spec));
+        let reason = secrecy::reason_for_file(&file.text, &patch, contract_of(&self.cluster.spec));
         let is_secret = reason.is_some();
         let mut matched = Vec::new();
         let mut settings = HashSet::<Setting>::new();
         let mut why = "it matches no machine".to_owned();
         for (index, candidate) in self.candidates.iter_mut().enumerate() {
             let mut objects = candidate.objects.clone();
-            let mut trial = patches::trial(self.cluster, &objects.machine, file.text.clone());
+            let mut trial = patches::trial_patch(self.cluster, &objects.machine, file.text.clone());
             trial.metadata.name = Some(file.path.clone());
             trial.spec.priority = priority;
             trial.spec.secret_ref = is_secret.then(|| PatchSecretRef::new(&file.path));
@@ -166,7 +166,7 @@ impl Keeper<'_> {
                 Ok(rendered) if rendered.same_meaning(&candidate.rendered) => {
                     "the specs or earlier files already say all that it sets".clone_into(&mut why);
                 }
-                Ok(rendered) if agrees(&candidate.rendered, &rendered, running) => {
+                Ok(rendered) if already_runs_changes(&candidate.rendered, &rendered, running) => {
                     settings.extend(derive(&candidate.rendered, &rendered));
                     candidate.objects = objects;
                     candidate.rendered = rendered;
@@ -189,7 +189,7 @@ impl Keeper<'_> {
             .iter()
             .map(|setting| topics::of(setting).reach)
             .min();
-        let roles = if self.is_whole {
+        let roles = if self.covers_whole_cluster {
             Roles::of(
                 self.candidates
                     .iter()
@@ -205,10 +205,10 @@ impl Keeper<'_> {
                 .map(|index| self.candidates[*index].objects.machine.name_any())
                 .collect();
             let name =
-                patches::free_name(&mut self.names, &patch_name(self.input.cluster, &file.path));
+                patches::reserve_name(&mut self.names, &patch_name(self.input.cluster, &file.path));
             let text = file.text.clone();
             let target = scope.target(&machines);
-            let object = patches::object(
+            let object = patches::new_patch(
                 self.input,
                 &name,
                 target,
@@ -231,7 +231,7 @@ impl Keeper<'_> {
 
 /// Whether the `running` configuration has every change that a file makes from `before` to `after`.
 /// It may have additional settings, because later files can add those.
-fn agrees(before: &Config, after: &Config, running: &Config) -> bool {
+fn already_runs_changes(before: &Config, after: &Config, running: &Config) -> bool {
     let remaining = diff(after, running);
     diff(before, after).iter().all(|change| {
         let document = change.path.strip_prefix("document ");
@@ -239,10 +239,14 @@ fn agrees(before: &Config, after: &Config, running: &Config) -> bool {
             let own_document = difference.path.split_once(": ").map(|(name, _)| name);
             difference.path == change.path || (document.is_some() && own_document == document)
         };
+        // The running configuration may only add to what the file sets. It contradicts the file if
+        // it lacks or replaces a value of the file, or has something that the file deletes.
+        let contradicts =
+            |difference: &Difference| difference.current.is_some() || change.rendered.is_none();
         !remaining
             .iter()
             .filter(|difference| is_inside(difference))
-            .any(|difference| difference.current.is_some() || change.rendered.is_none())
+            .any(contradicts)
     })
 }
 

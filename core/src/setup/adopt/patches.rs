@@ -2,7 +2,7 @@
 //! cluster, for a role, for a list of machines, or in the patch of one machine.
 
 use super::secrecy::{Reason, SecretText};
-use super::topics::{self, ABSENT, LINKS, Reach, Topic};
+use super::topics::{self, DELETIONS, LINKS, Reach, Topic};
 use super::{Described, Input};
 use ichor_crds::{
     ADOPTED, LocalReference, MachineRole, MachineTarget, PatchSecretRef, TalosCluster,
@@ -120,17 +120,17 @@ struct Key {
 }
 
 /// Moves the settings out of `described` into patches, and returns the patches. `kept` are the
-/// patches that exist already. Unless `is_whole` is set, the cluster has other machines that must
-/// not get these settings, so every patch lists its machines by name.
-pub(super) fn share(
+/// patches that exist already. Unless `covers_whole_cluster` is set, the cluster has other machines
+/// that must not get these settings, so every patch lists its machines by name.
+pub(super) fn group_settings(
     input: &Input<'_>,
     kept: &[&TalosConfigPatch],
     described: &mut [Described<'_>],
-    is_whole: bool,
+    covers_whole_cluster: bool,
 ) -> Vec<Derived> {
     // Each unit of settings, with the indexes of the machines that have it. A unit is a single
     // setting, or all link settings of a machine.
-    let mut owners: HashMap<Vec<Setting>, Vec<usize>> = HashMap::new();
+    let mut machines_by_unit: HashMap<Vec<Setting>, Vec<usize>> = HashMap::new();
     for (index, machine) in described.iter_mut().enumerate() {
         let settings = std::mem::take(&mut machine.settings).into_iter();
         let (links, others): (Vec<_>, Vec<_>) =
@@ -140,22 +140,22 @@ pub(super) fn share(
             .map(|setting| vec![setting])
             .chain([links])
         {
-            owners.entry(unit).or_default().push(index);
+            machines_by_unit.entry(unit).or_default().push(index);
         }
     }
-    let roles = if is_whole {
+    let roles = if covers_whole_cluster {
         Roles::of(described.iter().map(|machine| machine.member.role()))
     } else {
         Roles::default()
     };
     let mut groups: BTreeMap<Key, (Vec<usize>, Vec<Setting>)> = BTreeMap::new();
-    let deletions: Vec<Setting> = owners
+    let deletions: Vec<Setting> = machines_by_unit
         .keys()
         .flatten()
         .filter(|setting| setting.is_deletion())
         .cloned()
         .collect();
-    for (unit, machines) in owners {
+    for (unit, machines) in machines_by_unit {
         let Some(Topic {
             name: topic,
             mut reach,
@@ -175,9 +175,10 @@ pub(super) fn share(
         }
         let is_secret = unit.iter().any(Setting::may_be_secret);
         for (scope, machines) in scopes(&machines, reach, &roles) {
+            // See `Key::level` for the order of the levels.
             let (level, topic) = match &scope {
                 Scope::Machines(list) if list.len() == 1 => (4, String::new()),
-                _ if topic == ABSENT => (0, topic.clone()),
+                _ if topic == DELETIONS => (0, topic.clone()),
                 Scope::Cluster => (1, topic.clone()),
                 Scope::ControlPlanes | Scope::Workers => (2, topic.clone()),
                 Scope::Machines(_) => (3, topic.clone()),
@@ -192,7 +193,7 @@ pub(super) fn share(
             settings.extend_from_slice(&unit);
         }
     }
-    let mut writer = Writer {
+    let mut builder = PatchBuilder {
         input,
         described,
         first_priority: next_priority(input, kept).unwrap_or(FIRST_PRIORITY),
@@ -200,7 +201,7 @@ pub(super) fn share(
     };
     groups
         .into_iter()
-        .map(|(key, (machines, settings))| writer.patch(&key, &machines, settings))
+        .map(|(key, (machines, settings))| builder.patch(&key, &machines, settings))
         .collect()
 }
 
@@ -220,19 +221,21 @@ pub(super) fn scopes(machines: &[usize], reach: Reach, roles: &Roles) -> Vec<(Sc
         workers,
     } = roles;
     let is_included = |index: &usize| machines.binary_search(index).is_ok();
+    // Whether a patch may target a role: all its machines have the setting, and enough machines
+    // have it to assume that it is not specific to them.
     let covers = |role: &[usize]| {
-        let needed = match reach {
+        let min_machines = match reach {
             Reach::Own => usize::MAX,
             Reach::Hardware => 2,
             Reach::Role | Reach::Cluster => 1,
         };
-        role.len().max(machines.len()) >= needed
+        role.len().max(machines.len()) >= min_machines
             && !role.is_empty()
             && role.len() <= machines.len()
             && role.iter().all(is_included)
     };
-    let is_general = workers.is_empty() && reach == Reach::Cluster;
-    if covers(control_planes) && (covers(workers) || is_general) {
+    let includes_future_workers = workers.is_empty() && reach == Reach::Cluster;
+    if covers(control_planes) && (covers(workers) || includes_future_workers) {
         return vec![(Scope::Cluster, machines.to_vec())];
     }
     let mut scopes = Vec::new();
@@ -252,7 +255,7 @@ pub(super) fn scopes(machines: &[usize], reach: Reach, roles: &Roles) -> Vec<(Sc
 }
 
 /// Builds the TalosConfigPatch objects, and gives each a unique name.
-struct Writer<'a> {
+struct PatchBuilder<'a> {
     input: &'a Input<'a>,
     described: &'a [Described<'a>],
     /// The lowest priority of a new patch. It is above the priorities of the stored patches,
@@ -262,10 +265,10 @@ struct Writer<'a> {
     names: HashSet<String>,
 }
 
-impl Writer<'_> {
+impl PatchBuilder<'_> {
     fn patch(&mut self, key: &Key, machines: &[usize], mut settings: Vec<Setting>) -> Derived {
         settings.sort_by_cached_key(ToString::to_string);
-        let name = self.take_name(key, machines);
+        let name = self.reserve_patch_name(key, machines);
         let machines: Vec<_> = machines
             .iter()
             .filter_map(|index| self.described.get(*index))
@@ -279,7 +282,7 @@ impl Writer<'_> {
         });
         let priority = (self.first_priority + key.level).min(PRIORITY_MAX);
         let text = secret.is_none().then_some(text);
-        let object = object(
+        let object = new_patch(
             self.input,
             &name,
             key.scope.target(&machines),
@@ -295,7 +298,7 @@ impl Writer<'_> {
     }
 
     /// Reserves the name for a patch, such as `prod-worker-kubelet` or `prod-node-1-secret`.
-    fn take_name(&mut self, key: &Key, machines: &[usize]) -> String {
+    fn reserve_patch_name(&mut self, key: &Key, machines: &[usize]) -> String {
         let cluster = self.input.cluster;
         let host = if key.topic.is_empty() {
             machines
@@ -322,7 +325,7 @@ impl Writer<'_> {
             .flatten()
             .filter(|word| !word.is_empty())
             .collect();
-        free_name(&mut self.names, &words_present.join("-"))
+        reserve_name(&mut self.names, &words_present.join("-"))
     }
 }
 
@@ -342,7 +345,7 @@ fn host_word(name: &str, cluster: &str) -> String {
 }
 
 /// Reserves `plain` in `names` and returns it. If the name is taken, a number is appended.
-pub(super) fn free_name(names: &mut HashSet<String>, plain: &str) -> String {
+pub(super) fn reserve_name(names: &mut HashSet<String>, plain: &str) -> String {
     let mut name = plain.to_owned();
     let mut number = 1;
     while !names.insert(name.clone()) {
@@ -354,7 +357,7 @@ pub(super) fn free_name(names: &mut HashSet<String>, plain: &str) -> String {
 
 /// Builds a TalosConfigPatch with the label of an adoption. Without a `text`, the patch refers to a
 /// Secret of the same name.
-pub(super) fn object(
+pub(super) fn new_patch(
     input: &Input<'_>,
     name: &str,
     target: Option<MachineTarget>,
@@ -389,7 +392,7 @@ pub(super) fn by_machine(patches: &[Derived]) -> HashMap<String, Vec<&Derived>> 
 
 /// Returns a patch for a trial render of one machine. It is applied after all other patches, and is
 /// never stored.
-pub(super) fn trial(
+pub(super) fn trial_patch(
     cluster: &TalosCluster,
     machine: &TalosMachine,
     text: String,

@@ -7,18 +7,18 @@ use std::collections::HashSet;
 
 const EDIT: &str = "with talosctl edit machineconfig";
 
-/// Returns the cause for a machine whose protected `fields` differ between the configuration that
-/// it `runs` and the `rendered` configuration.
-pub(super) fn of_protected(
+/// Returns the cause for a machine whose `running` and `rendered` configurations differ in
+/// protected `fields`, which no patch may set.
+pub(super) fn protected_fields_cause(
     input: &Input<'_>,
     fields: &[&Protected],
-    runs: &Config,
+    running: &Config,
     rendered: &Config,
 ) -> Cause {
-    let replaced = Keys::of_config(runs).replaced_in(&Keys::of_config(rendered));
+    let replaced = Keys::of_config(running).replaced_in(&Keys::of_config(rendered));
     let mut remedies = Vec::new();
     for field in fields {
-        let remedy = remedy(input, field, runs, &replaced);
+        let remedy = remedy(input, field, running, &replaced);
         if !remedies.contains(&remedy) {
             remedies.push(remedy);
         }
@@ -31,11 +31,12 @@ pub(super) fn of_protected(
 
 /// Returns the cause for a machine that has two entries for the same link in
 /// `machine.network.interfaces`. Talos keeps both entries, but a patch would merge them.
-pub(super) fn of_repeated_interface(runs: &Config) -> Option<Cause> {
-    let entries = runs
+pub(super) fn repeated_interface_cause(running: &Config) -> Option<Cause> {
+    let entries = running
         .documents()
         .iter()
         .find_map(|document| document.value()["machine"]["network"]["interfaces"].as_array())?;
+    // `insert` returns false for the first selector that has occurred before.
     let mut selectors = HashSet::new();
     let repeated = entries
         .iter()
@@ -50,7 +51,7 @@ pub(super) fn of_repeated_interface(runs: &Config) -> Option<Cause> {
 
 /// Returns the remedy for one protected field. `replaced` are the fields of the secrets bundle that
 /// have other values on the machine.
-fn remedy(input: &Input<'_>, field: &Protected, runs: &Config, replaced: &[&str]) -> String {
+fn remedy(input: &Input<'_>, field: &Protected, running: &Config, replaced: &[&str]) -> String {
     let path = field.to_string();
     let matches_bundle = |part: &str| !replaced.iter().any(|other| other.starts_with(part));
     let is_encryption = path.contains("Encryption");
@@ -62,7 +63,7 @@ fn remedy(input: &Input<'_>, field: &Protected, runs: &Config, replaced: &[&str]
     let accepts_other_ca = path.ends_with("acceptedCAs")
         || (path == "KubeAPIServerCAConfig" && matches_bundle("certs.k8s."))
         || (path == "KubeAggregatorCAConfig" && matches_bundle("certs.k8saggregator."));
-    if is_for_control_planes && runs.is_worker() {
+    if is_for_control_planes && running.is_worker() {
         format!("A worker does not use {path}, so remove it from this machine {EDIT}")
     } else if is_encryption || (is_service_account && matches_bundle("certs.k8sserviceaccount.")) {
         bundle::remedy(input)
@@ -73,7 +74,7 @@ fn remedy(input: &Input<'_>, field: &Protected, runs: &Config, replaced: &[&str]
     } else if field.is_from_bundle() {
         "It has other keys than the secrets bundle. If you gave --bundle, check that file. If only this machine differs, reset it and add it as a new one".to_owned()
     } else if path == "machine.type" {
-        let role = if runs.is_worker() {
+        let role = if running.is_worker() {
             "worker"
         } else {
             "controlplane"
@@ -91,7 +92,7 @@ fn remedy(input: &Input<'_>, field: &Protected, runs: &Config, replaced: &[&str]
         )
     } else if path.ends_with("hostname") {
         "A stored patch gives it a host name that it does not run; take the machine out of that patch".to_owned()
-    } else if field.spec.is_some() && !has_networks(runs) {
+    } else if field.spec.is_some() && !has_networks(running) {
         format!(
             "Without cluster.network or KubeNetworkConfig, Talos 1.14 has no networks and no CNI. Add cluster.network with the subnets that the cluster uses {EDIT}"
         )

@@ -1,5 +1,5 @@
-//! Renders a member from the planned and stored objects, and compares the result with the
-//! configuration that the member runs.
+//! Renders the configuration of a machine that is being adopted (a [`Member`]) from the planned and
+//! the stored objects, and compares the result with the configuration that the machine runs.
 
 use super::{Cause, Derived, Described, Input, Member, patches, remedies, specs};
 use crate::config::configuration::Objects;
@@ -42,30 +42,35 @@ impl<'a> Renderer<'a> {
     }
 
     /// Returns the stored object with the UUID of a member.
-    pub(super) fn stored(&self, member: &Member) -> Option<&'a TalosMachine> {
+    pub(super) fn stored_machine(&self, member: &Member) -> Option<&'a TalosMachine> {
         self.machines.get(member.identity.uuid.as_str()).copied()
     }
 
     /// Returns the existing patches that the adoption keeps.
-    pub(super) fn kept(&self) -> &'a [&'a TalosConfigPatch] {
+    pub(super) fn kept_patches(&self) -> &'a [&'a TalosConfigPatch] {
         self.kept
     }
 
     /// Returns the objects for rendering a member with a minimal machine spec.
-    pub(super) fn plain_objects(&self, cluster: &TalosCluster, member: &Member) -> Option<Objects> {
-        let machine = specs::minimal_machine(self.input, cluster, member, self.stored(member));
+    pub(super) fn minimal_objects(
+        &self,
+        cluster: &TalosCluster,
+        member: &Member,
+    ) -> Option<Objects> {
+        let machine =
+            specs::minimal_machine(self.input, cluster, member, self.stored_machine(member));
         Some(self.objects(cluster, &machine.ok()?))
     }
 
     /// Whether Ichor already has an approved TalosMachine that describes the member. Such a member
     /// is not adopted again, because any difference is a pending change or drift.
-    pub(super) fn is_known(&self, cluster: &TalosCluster, member: &Member) -> bool {
-        self.stored(member).is_some_and(|machine| {
+    pub(super) fn is_already_managed(&self, cluster: &TalosCluster, member: &Member) -> bool {
+        self.stored_machine(member).is_some_and(|machine| {
             let status = machine.status.as_ref();
-            let has_record = status
+            let has_applied_or_matched = status
                 .is_some_and(|status| status.applied_at.is_some() || status.matched_at.is_some());
             machine.is_approved()
-                && (has_record
+                && (has_applied_or_matched
                     || self.input.only_adds
                     || self.verify(cluster, member, machine, &[]).is_ok())
         })
@@ -85,9 +90,11 @@ impl<'a> Renderer<'a> {
         let mut objects = self.objects(cluster, machine);
         if !settings.is_empty() {
             let text = patch_text(settings);
-            objects.patches.push(patches::trial(cluster, machine, text));
+            objects
+                .patches
+                .push(patches::trial_patch(cluster, machine, text));
         }
-        self.compare(&objects, member)?;
+        self.check_matches(&objects, member)?;
         Ok(described)
     }
 
@@ -98,15 +105,16 @@ impl<'a> Renderer<'a> {
         cluster: &TalosCluster,
         member: &'m Member,
     ) -> Result<Described<'m>, Cause> {
-        let mut machine = specs::minimal_machine(self.input, cluster, member, self.stored(member))?;
-        let mut settings = self.settings(cluster, member, &machine)?;
+        let mut machine =
+            specs::minimal_machine(self.input, cluster, member, self.stored_machine(member))?;
+        let mut settings = self.missing_settings(cluster, member, &machine)?;
         if let Some(stored) = self
-            .stored(member)
+            .stored_machine(member)
             .filter(|stored| !stored.spec.taints.is_empty())
         {
             let mut tainted = machine.clone();
             tainted.spec.taints.clone_from(&stored.spec.taints);
-            if let Ok(fewer) = self.settings(cluster, member, &tainted)
+            if let Ok(fewer) = self.missing_settings(cluster, member, &tainted)
                 && fewer.len() < settings.len()
             {
                 machine = tainted;
@@ -118,7 +126,7 @@ impl<'a> Renderer<'a> {
                 let mut other = machine.clone();
                 propose(&mut other.spec, member, &self.labels);
                 if other.spec != machine.spec
-                    && let Ok(fewer) = self.settings(cluster, member, &other)
+                    && let Ok(fewer) = self.missing_settings(cluster, member, &other)
                     && fewer.len() < settings.len()
                 {
                     machine = other;
@@ -145,17 +153,18 @@ impl<'a> Renderer<'a> {
         objects
             .patches
             .extend(patches.iter().map(|patch| patch.with_text()));
-        self.compare(&objects, member)
+        self.check_matches(&objects, member)
     }
 
-    /// Returns the settings that new patches must add to the render of `machine`.
-    fn settings(
+    /// Returns the settings in which the running configuration differs from the render of `machine`
+    /// without new patches. The adoption has to put these settings into patches.
+    fn missing_settings(
         &self,
         cluster: &TalosCluster,
         member: &Member,
         machine: &TalosMachine,
     ) -> Result<Vec<Setting>, Cause> {
-        let (base, target) = self.base(cluster, member, machine)?;
+        let (base, target) = self.base_and_running(cluster, member, machine)?;
         Ok(derive(&base, &target))
     }
 
@@ -165,27 +174,27 @@ impl<'a> Renderer<'a> {
     /// Both have their keys, identity and networks in the places that the version contract uses. A
     /// render applies the patches first, and only then moves those values to the places that the
     /// machine uses, so patches must be derived in the layout of the contract [protect-values].
-    fn base(
+    fn base_and_running(
         &self,
         cluster: &TalosCluster,
         member: &Member,
         machine: &TalosMachine,
     ) -> Result<(Config, Config), Cause> {
-        let mut runs = member.config.clone();
-        if let Some(contract) = sample(contract_of(&cluster.spec), !runs.is_worker()) {
-            runs = runs.placed_like(&contract);
+        let mut running = member.config.clone();
+        if let Some(contract) = sample(contract_of(&cluster.spec), !running.is_worker()) {
+            running = running.placed_like(&contract);
         }
         let base = self
             .objects(cluster, machine)
-            .render(Some(&runs), self.input.secrets)
+            .render(Some(&running), self.input.secrets)
             .map_err(|error| Cause::Other(error.to_string()))?;
-        let runs = member.config.clone().placed_like(&base);
-        Ok((base, runs))
+        let running = member.config.clone().placed_like(&base);
+        Ok((base, running))
     }
 
     /// Fails unless the render of `objects` equals what the member runs. If protected fields
     /// differ, the error names those fields, because they have more specific remedies.
-    fn compare(&self, objects: &Objects, member: &Member) -> Result<(), Cause> {
+    fn check_matches(&self, objects: &Objects, member: &Member) -> Result<(), Cause> {
         let other_cause = match objects.update(&member.config, self.input.secrets) {
             Ok(update) if update.differences.is_empty() => return Ok(()),
             Ok(update) => Cause::Differs {
@@ -198,8 +207,8 @@ impl<'a> Renderer<'a> {
             },
             Err(error) => Cause::Other(error.to_string()),
         };
-        let (base, runs) = self.base(&objects.cluster, member, &objects.machine)?;
-        let blocking = forbidden_changes(objects, &base, &runs);
+        let (base, running) = self.base_and_running(&objects.cluster, member, &objects.machine)?;
+        let blocking = forbidden_changes(objects, &base, &running);
         let rendered = base.placed_like(&member.config);
         let mut fields = protected_changes(&rendered, &member.config);
         // `fields` uses the machine's own layout, so that the message names paths that the user can
@@ -214,12 +223,12 @@ impl<'a> Renderer<'a> {
                     .any(|path| path.starts_with("machine.network.interfaces")),
                 Cause::Undescribed { .. } | Cause::Other(_) => false,
             };
-            return Err(match remedies::of_repeated_interface(&member.config) {
+            return Err(match remedies::repeated_interface_cause(&member.config) {
                 Some(cause) if is_about_links => cause,
                 Some(_) | None => other_cause,
             });
         }
-        Err(remedies::of_protected(
+        Err(remedies::protected_fields_cause(
             self.input,
             &fields,
             &member.config,
@@ -254,19 +263,23 @@ impl<'a> Renderer<'a> {
     }
 }
 
-/// Returns the protected fields that differ between `base` and `runs`. Fields that a patch for this
-/// one machine may set, such as its host name, are left out.
-fn forbidden_changes(objects: &Objects, base: &Config, runs: &Config) -> Vec<&'static Protected> {
-    let stored = patches::trial(
+/// Returns the protected fields that differ between `base` and `running`. Fields that a patch for
+/// this one machine may set, such as its host name, are left out.
+fn forbidden_changes(
+    objects: &Objects,
+    base: &Config,
+    running: &Config,
+) -> Vec<&'static Protected> {
+    let object = patches::trial_patch(
         &objects.cluster,
         &objects.machine,
-        patch_text(&derive(base, runs)),
+        patch_text(&derive(base, running)),
     );
-    let Ok(trial) = Patch::parse(&stored.spec.patch).and_then(|patch| patch.try_on(base)) else {
-        return protected_changes(base, runs);
+    let Ok(trial) = Patch::parse(&object.spec.patch).and_then(|patch| patch.try_on(base)) else {
+        return protected_changes(base, running);
     };
     let forbidden = trial.forbidden(&Circumstances {
-        patch: &stored.spec,
+        patch: &object.spec,
         cluster: Some(&objects.cluster.spec),
         has_hostname: objects.machine.spec.hostname.is_some(),
         may_read_bundle: true,

@@ -53,7 +53,7 @@ impl fmt::Display for Reason {
 
 /// Returns why one of the user's patch files must go into a Secret, or `None` if it may stay
 /// inline. The file is stored with its comments, so the comments are checked too.
-pub(super) fn of_file(text: &str, patch: &Patch, contract: &str) -> Option<Reason> {
+pub(super) fn reason_for_file(text: &str, patch: &Patch, contract: &str) -> Option<Reason> {
     let settings = sample(contract, true).and_then(|base| {
         let patched = patch.apply_skipping(base.clone()).ok()?;
         Some(derive(&base, &patched))
@@ -65,10 +65,10 @@ pub(super) fn of_file(text: &str, patch: &Patch, contract: &str) -> Option<Reaso
         .iter()
         .find_map(Setting::secrecy_in_file)
         .map(Reason::Setting)
-        .or_else(|| of_comments(text))
+        .or_else(|| reason_for_comments(text))
 }
 
-fn of_comments(text: &str) -> Option<Reason> {
+fn reason_for_comments(text: &str) -> Option<Reason> {
     let index = text.lines().position(|line| {
         let comment = line.split_once('#');
         comment.is_some_and(|(_, comment)| looks_like_credential(comment))
@@ -91,23 +91,28 @@ fn looks_like_credential(comment: &str) -> bool {
         .iter()
         .filter_map(|separator| Some(comment.rsplit_once(separator)?.0));
     let words: Vec<&str> = comment.split_whitespace().collect();
-    let mut from_name = words.iter().skip_while(|word| !has_name(word));
+    let mut words_from_name = words.iter().skip_while(|word| !has_name(word));
     // The name of a credential followed by exactly one word, such as "password tiger".
-    let has_single_value = from_name.clone().count() == 2;
-    comment.contains("-----begin")
+    let has_single_value = words_from_name.clone().count() == 2;
+    let has_pem_block = comment.contains("-----begin");
+    let has_assignment = before_separators
+        .any(|text| has_name(text) || STEMS.iter().any(|stem| text.contains(stem)));
+    let has_user_and_password = words.iter().any(|word| has_login(word));
+    let has_credential_flag = words
+        .iter()
+        .any(|word| word.starts_with('-') && has_name(word));
+    let has_random_value = words_from_name.any(|word| may_be_random(word));
+    has_pem_block
         || has_single_value
-        || before_separators
-            .any(|text| has_name(text) || STEMS.iter().any(|stem| text.contains(stem)))
-        || words.iter().any(|word| has_user(word))
-        || words
-            .iter()
-            .any(|word| word.starts_with('-') && has_name(word))
-        || from_name.any(|word| may_be_random(word))
+        || has_assignment
+        || has_user_and_password
+        || has_credential_flag
+        || has_random_value
 }
 
 /// Whether a word has credentials before an `@`, such as `me:pw@example.com` or a URL with a token
 /// as its user.
-fn has_user(word: &str) -> bool {
+fn has_login(word: &str) -> bool {
     word.split_once('@')
         .is_some_and(|(user, _)| user.contains(':'))
 }
@@ -146,7 +151,11 @@ mod tests {
             ("# Author: me@example.com", None),
             ("# see https://example.com/docs/auth", None),
         ] {
-            assert_eq!(of_comments(text), line.map(Reason::Comment), "{text}");
+            assert_eq!(
+                reason_for_comments(text),
+                line.map(Reason::Comment),
+                "{text}"
+            );
         }
     }
 }

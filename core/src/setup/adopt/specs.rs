@@ -64,7 +64,8 @@ pub(super) fn minimal_cluster(
     let tags = control_planes
         .iter()
         .filter_map(|member| kubernetes_version(&member.config)?.split('-').next());
-    let default = format!("{}.0", Minor::of(talos)?.kubernetes().1);
+    let (_, newest_kubernetes) = Minor::of(talos)?.kubernetes();
+    let default = format!("{newest_kubernetes}.0");
     let endpoint = network::endpoint(&model.config)?;
     let required = json!({
         "endpoint": endpoint, "talosVersion": talos, "kubernetesVersion": lowest_version(tags).unwrap_or(&default),
@@ -74,7 +75,7 @@ pub(super) fn minimal_cluster(
     spec.drain = Some(DrainSettings::of_new_cluster());
     spec.wait_for_storage = Some(true);
     if let Some(stored) = &input.stored.cluster {
-        spec = with_stored(spec, stored.spec.clone());
+        spec = merge_with_stored(spec, stored.spec.clone());
     }
     let count = i32::try_from(control_planes.len()).ok()?;
     let limit = spec
@@ -86,7 +87,7 @@ pub(super) fn minimal_cluster(
     }
     spec.version_contract = Some(contract.to_owned());
     spec.network = Some(networks(&model.config));
-    image::describe_cluster(&mut spec, model, input.members);
+    image::set_cluster_image(&mut spec, model, input.members);
     spec.accept = input.accepted();
     spec.manage = true;
     let mut cluster = TalosCluster::new(input.cluster, spec);
@@ -99,7 +100,7 @@ pub(super) fn minimal_cluster(
 /// Combines the spec that was `found` on the machines with the `stored` spec. Only fields that the
 /// machines determine are replaced or reset. All other fields keep their stored values, including
 /// fields that are added to the CRD later.
-fn with_stored(found: TalosClusterSpec, stored: TalosClusterSpec) -> TalosClusterSpec {
+fn merge_with_stored(found: TalosClusterSpec, stored: TalosClusterSpec) -> TalosClusterSpec {
     TalosClusterSpec {
         endpoint: found.endpoint,
         talos_version: found.talos_version,
@@ -153,13 +154,13 @@ pub(super) fn minimal_machine(
     member: &Member,
     stored: Option<&TalosMachine>,
 ) -> Result<TalosMachine, Cause> {
-    let mut install = disk(member).ok_or_else(|| {
+    let mut install = install_disk(member).ok_or_else(|| {
         Cause::Other(format!(
             "it has no disk with Talos, and its configuration names none; name one with talosctl edit machineconfig. {}",
             super::NOT_IN_DOCKER
         ))
     })?;
-    image::describe_machine(&mut install, member, &cluster.spec);
+    image::set_machine_image(&mut install, member, &cluster.spec);
     let old = stored.map(|machine| &machine.spec);
     // Keep only the stored labels that a worker's kubelet may not set. Those are on the Node and
     // not in the configuration, so they cannot be derived from it.
@@ -210,7 +211,7 @@ impl SharedLabels {
             MachineRole::Worker => &self.workers,
             MachineRole::ControlPlane => &self.control_planes,
         };
-        let own = &labels(&member.config) - shared;
+        let own = &node_labels(&member.config) - shared;
         own.into_iter()
             .filter(|(key, value)| {
                 let reserved = ["kubernetes.io/", "node.kubernetes.io/"];
@@ -229,14 +230,14 @@ fn labels_of_role(members: &[Member], role: MachineRole) -> BTreeSet<(String, St
         return BTreeSet::new();
     }
     of_role
-        .map(|member| labels(&member.config))
+        .map(|member| node_labels(&member.config))
         .reduce(|shared, other| &shared & &other)
         .unwrap_or_default()
 }
 
-fn labels(config: &Config) -> BTreeSet<(String, String)> {
-    let places = [(MAIN, "/machine/nodeLabels"), ("KubeNodeConfig", "/labels")];
-    find(config, &places)
+fn node_labels(config: &Config) -> BTreeSet<(String, String)> {
+    let locations = [(MAIN, "/machine/nodeLabels"), ("KubeNodeConfig", "/labels")];
+    first_value_at(config, &locations)
         .and_then(Value::as_object)
         .into_iter()
         .flatten()
@@ -246,14 +247,14 @@ fn labels(config: &Config) -> BTreeSet<(String, String)> {
 
 /// Returns the Pod networks, the Service networks and the DNS domain in a configuration.
 pub(super) fn networks(config: &Config) -> Network {
-    let places = [("KubeNetworkConfig", ""), (MAIN, "/cluster/network")];
-    let network = find(config, &places).unwrap_or(&Value::Null);
+    let locations = [("KubeNetworkConfig", ""), (MAIN, "/cluster/network")];
+    let network = first_value_at(config, &locations).unwrap_or(&Value::Null);
     let domain = network["dnsDomain"]
         .as_str()
         .filter(|domain| !domain.is_empty());
     Network {
-        pod_cidrs: texts(&network["podSubnets"]),
-        service_cidrs: texts(&network["serviceSubnets"]),
+        pod_cidrs: strings_in(&network["podSubnets"]),
+        service_cidrs: strings_in(&network["serviceSubnets"]),
         dns_domain: domain.map(str::to_owned),
     }
 }
@@ -261,7 +262,7 @@ pub(super) fn networks(config: &Config) -> Network {
 /// Returns `machine.certSANs`, the names in the certificate of the Talos API. Returns no names if a
 /// spec cannot have the whole list.
 fn cert_sans(config: &Config) -> Vec<String> {
-    let names = find(config, &[(MAIN, "/machine/certSANs")]).map(texts);
+    let names = first_value_at(config, &[(MAIN, "/machine/certSANs")]).map(strings_in);
     let fits = |names: &Vec<String>| {
         let is_valid = |name: &&String| name.parse::<IpAddr>().is_ok() || is_object_name(name);
         let valid: BTreeSet<_> = names.iter().filter(is_valid).collect();
@@ -306,8 +307,8 @@ fn spec_network(member: &Member) -> Option<MachineNetwork> {
 
 /// Returns the install disk or disk selector in the configuration, if a spec can express it.
 /// Otherwise returns the disk on which Talos is installed.
-fn disk(member: &Member) -> Option<Install> {
-    let value = |kind, pointer| find(&member.config, &[(kind, pointer)]);
+fn install_disk(member: &Member) -> Option<Install> {
+    let value = |kind, pointer| first_value_at(&member.config, &[(kind, pointer)]);
     let selector = value(MAIN, "/machine/install/diskSelector")
         .and_then(|selector| {
             serde_json::from_value::<BTreeMap<String, String>>(selector.clone()).ok()
@@ -317,6 +318,7 @@ fn disk(member: &Member) -> Option<Install> {
         "UnattendedInstallConfig",
         "/provisioning/diskSelector/match",
     );
+    // The path of a disk is the first quoted string in the CEL expression.
     let quoted = expression.and_then(|expression| expression.as_str()?.split('"').nth(1));
     let configured = value(MAIN, "/machine/install/disk").and_then(Value::as_str);
     let disk = if selector.is_some() {
@@ -347,10 +349,10 @@ fn lowest_version<'a>(versions: impl Iterator<Item = &'a str>) -> Option<&'a str
     })
 }
 
-/// Returns the value at the first of the `places` that the configuration has. A place is the kind
-/// of a document and a JSON pointer into that document.
-fn find<'a>(config: &'a Config, places: &[(&str, &str)]) -> Option<&'a Value> {
-    places.iter().find_map(|(kind, pointer)| {
+/// Returns the value at the first of the `locations` that the configuration has. A location is the
+/// kind of a document and a JSON pointer into that document.
+fn first_value_at<'a>(config: &'a Config, locations: &[(&str, &str)]) -> Option<&'a Value> {
+    locations.iter().find_map(|(kind, pointer)| {
         let document = config
             .documents()
             .iter()
@@ -359,7 +361,7 @@ fn find<'a>(config: &'a Config, places: &[(&str, &str)]) -> Option<&'a Value> {
     })
 }
 
-fn texts(list: &Value) -> Vec<String> {
+fn strings_in(list: &Value) -> Vec<String> {
     list.as_array()
         .into_iter()
         .flatten()

@@ -399,9 +399,12 @@ fn a_later_adoption_changes_no_other_machine() {
     // Before `manage` is set, the patches are replaced.
     stored.cluster.as_mut().expect("a cluster").spec.manage = false;
     let one_is_off = try_plan(&members[..1], &secrets, &stored, false).expect("a plan");
-    assert_eq!(one_is_off.left_out(), [members[1].identity.uuid.clone()]);
+    assert_eq!(
+        one_is_off.unadopted_approved_machines(),
+        [members[1].identity.uuid.clone()]
+    );
     let again = try_plan(&members, &secrets, &stored, false).expect("a plan");
-    assert!(again.left_out().is_empty());
+    assert!(again.unadopted_approved_machines().is_empty());
     assert_eq!(names(&again), names(&adopted(&members)));
     let stale: Vec<_> = again.stale.iter().map(ResourceExt::name_any).collect();
     assert_eq!(stale, ["demo-time"]);

@@ -4,7 +4,7 @@
 use ichor_machineconfig::Setting;
 
 /// The topic of deletions, which remove default settings that the machines do not have.
-pub(super) const ABSENT: &str = "without-defaults";
+pub(super) const DELETIONS: &str = "without-defaults";
 /// The topic of links, addresses and routes. These settings refer to each other, so they stay in
 /// one patch.
 pub(super) const LINKS: &str = "links";
@@ -79,27 +79,30 @@ pub(super) struct Topic {
 pub(super) fn of(setting: &Setting) -> Topic {
     let listed = TOPICS
         .iter()
-        .find(|(_, _, places)| places.iter().any(|place| touches(setting, place)));
-    let mut parts = parts(setting);
-    let first = parts.next().unwrap_or_default();
-    let second = parts.next();
+        .find(|(_, _, places)| places.iter().any(|place| overlaps(setting, place)));
+    let mut segments = path_segments(setting);
+    let first = segments.next().unwrap_or_default();
+    let second = segments.next();
+    // An unlisted setting of Kubernetes or of the control plane may be meant for only one role.
     let (topic, reach) = match (listed, first, second) {
         (Some((topic, reach, _)), ..) => ((*topic).to_owned(), *reach),
         (_, "cluster", Some(name)) | (_, "machine", Some(name @ "controlPlane")) => {
-            (dashed(name), Reach::Role)
+            (kebab_case(name), Reach::Role)
         }
-        (_, "machine", Some(name)) => (dashed(name), Reach::Cluster),
+        (_, "machine", Some(name)) => (kebab_case(name), Reach::Cluster),
         (_, kind, _) => {
             let kind = kind.trim_end_matches("Config");
             match kind.strip_prefix("Kube") {
-                Some(component) => (dashed(component), Reach::Role),
-                None => (dashed(kind), Reach::Cluster),
+                Some(component) => (kebab_case(component), Reach::Role),
+                None => (kebab_case(kind), Reach::Cluster),
             }
         }
     };
-    let is_command_line = touches(setting, "machine.install.extraKernelArgs");
+    let is_command_line = overlaps(setting, "machine.install.extraKernelArgs");
     let value = setting.value();
-    if is_command_line && value.is_some_and(|value| has_own_arguments(&value.to_string())) {
+    if is_command_line
+        && value.is_some_and(|value| has_machine_specific_arguments(&value.to_string()))
+    {
         return Topic {
             name: topic,
             reach: Reach::Hardware,
@@ -107,7 +110,7 @@ pub(super) fn of(setting: &Setting) -> Topic {
     }
     if setting.is_deletion() && topic != LINKS {
         return Topic {
-            name: ABSENT.to_owned(),
+            name: DELETIONS.to_owned(),
             reach,
         };
     }
@@ -116,7 +119,7 @@ pub(super) fn of(setting: &Setting) -> Topic {
 
 /// Whether a YAML or JSON text has kernel arguments that may set the address or the host name of a
 /// machine.
-pub(super) fn has_own_arguments(text: &str) -> bool {
+pub(super) fn has_machine_specific_arguments(text: &str) -> bool {
     let is_separator = |character: char| character.is_whitespace() || "\"'[],".contains(character);
     text.split(is_separator).any(|argument| {
         argument.starts_with("talos.hostname=")
@@ -125,22 +128,22 @@ pub(super) fn has_own_arguments(text: &str) -> bool {
 }
 
 /// Whether the path of the setting equals the dotted path `place`, lies below it, or lies above it.
-fn touches(setting: &Setting, place: &str) -> bool {
-    parts(setting)
+fn overlaps(setting: &Setting, place: &str) -> bool {
+    path_segments(setting)
         .zip(place.split('.'))
         .all(|(part, expected)| part == expected)
 }
 
 /// Returns the segments of the path of a setting. Outside the main document, the kind of the
 /// document comes first.
-fn parts(setting: &Setting) -> impl Iterator<Item = &str> {
+fn path_segments(setting: &Setting) -> impl Iterator<Item = &str> {
     let kind = Some(setting.kind()).filter(|kind| *kind != "v1alpha1");
     kind.into_iter()
         .chain(setting.path().iter().map(String::as_str))
 }
 
 /// Writes `controllerManager` as `controller-manager`.
-fn dashed(name: &str) -> String {
+fn kebab_case(name: &str) -> String {
     let mut text = String::new();
     let mut after_lower = false;
     for letter in name.chars() {

@@ -159,9 +159,10 @@ pub fn decide(facts: &Facts<'_>) -> Vec<Step> {
     }
 }
 
-/// Returns the installer to write into the spec of a machine [install-what-was-booted]. Returns
-/// `None` if the machine needs no installer, or if the cluster's spec already names the same
-/// installer.
+/// Returns the value for `spec.install.image` of a machine, so that the machine installs the image
+/// that it has booted [install-what-was-booted]. Returns `None` if the field can stay empty,
+/// because the machine needs no installer of its own or `spec.installImage` of the cluster is the
+/// same.
 pub fn install_image(
     hardware: &Hardware,
     booted: &str,
@@ -178,8 +179,9 @@ pub fn install_image(
     Ok(image.filter(|image| cluster.install_image.as_ref() != Some(image)))
 }
 
-/// Returns the static address that a machine moves to, if its configuration replaces `address`, at
-/// which the machine is dialled now.
+/// Returns the static address at which a machine responds once it has its configuration. Returns
+/// `None` if the machine stays at its current `address`. `claims` are the addresses that the
+/// configuration assigns.
 pub fn moves_to(address: IpAddr, claims: &[Claim]) -> Option<IpAddr> {
     let mut dialled = claims
         .iter()
@@ -195,7 +197,8 @@ pub fn moves_to(address: IpAddr, claims: &[Claim]) -> Option<IpAddr> {
 fn next_step(facts: &Facts<'_>, index: usize, member: &Member, seen: &Seen) -> Option<Step> {
     let name = member.address();
     let sent = member.configuration.as_ref();
-    let is_recent = sent.is_some_and(|sent| !is_late(sent, LEAVE_MAINTENANCE_TIMEOUT, facts.now));
+    let is_recent =
+        sent.is_some_and(|sent| !has_timed_out(sent, LEAVE_MAINTENANCE_TIMEOUT, facts.now));
     match seen {
         Seen::Silent(why) => Some(Step::Wait(format!("{name} does not respond yet: {why}"))),
         Seen::Maintenance { identity, .. } | Seen::Configured(Configured { identity, .. })
@@ -217,7 +220,7 @@ fn next_step(facts: &Facts<'_>, index: usize, member: &Member, seen: &Seen) -> O
                 "{name} is still in maintenance mode, so its configuration may not have arrived. To send it again, add --retry"
             )))
         }
-        Seen::Maintenance { disks, .. } => Some(configure(index, member, disks)),
+        Seen::Maintenance { disks, .. } => Some(configure_step(index, member, disks)),
         Seen::Configured(Configured {
             installation_error: Some(why),
             etcd,
@@ -227,8 +230,8 @@ fn next_step(facts: &Facts<'_>, index: usize, member: &Member, seen: &Seen) -> O
             crate::machines::describe_failed_installation(why, *etcd)
         ))),
         Seen::Configured(seen) => match seen.etcd {
-            Etcd::Absent => Some(bootstrap(facts, index, name)),
-            Etcd::Learner | Etcd::Unhealthy => Some(joining(name)),
+            Etcd::Absent => Some(bootstrap_step(facts, index, name)),
+            Etcd::Learner | Etcd::Unhealthy => Some(wait_for_join(name)),
             Etcd::Member | Etcd::NotRead if seen.is_running => None,
             _ => Some(Step::Wait(format!("{name} is starting its services"))),
         },
@@ -237,7 +240,7 @@ fn next_step(facts: &Facts<'_>, index: usize, member: &Member, seen: &Seen) -> O
 
 /// Returns the step that configures a machine, if its confirmed install disk can still be selected.
 /// The disks may have changed since the user confirmed the machine [one-certain-disk].
-fn configure(index: usize, member: &Member, current_disks: &[Disk]) -> Step {
+fn configure_step(index: usize, member: &Member, current_disks: &[Disk]) -> Step {
     let install = member
         .machine
         .spec
@@ -256,13 +259,13 @@ fn configure(index: usize, member: &Member, current_disks: &[Disk]) -> Step {
 /// Returns the step for a control plane that does not run etcd. If another control plane runs etcd,
 /// this machine waits to join. A Bootstrap is sent only if no control plane can have etcd data,
 /// because a second etcd cluster could destroy the data of the first.
-fn bootstrap(facts: &Facts<'_>, index: usize, name: &str) -> Step {
+fn bootstrap_step(facts: &Facts<'_>, index: usize, name: &str) -> Step {
     let mut control_planes = facts
         .machines
         .iter()
         .filter(|(member, _)| member.is_control_plane());
     if control_planes.clone().any(|(_, seen)| runs_etcd(seen)) {
-        return joining(name);
+        return wait_for_join(name);
     }
     let target = facts
         .bootstrap
@@ -299,7 +302,7 @@ fn retry_target(facts: &Facts<'_>, sent: &Sent, index: usize) -> Result<usize, S
     // If the data directory is not empty, the Bootstrap has worked. etcd is then only absent
     // because it needs some seconds to start after a boot.
     let has_data = !is_wiped && matches!(seen, Seen::Configured(seen) if !seen.is_etcd_empty);
-    if has_data || (!has_rebooted && !is_late(sent, BOOTSTRAP_TIMEOUT, facts.now)) {
+    if has_data || (!has_rebooted && !has_timed_out(sent, BOOTSTRAP_TIMEOUT, facts.now)) {
         return Err(Step::Wait(format!("etcd is starting on {name}")));
     }
     if !facts.retry.contains(sent) {
@@ -328,12 +331,12 @@ fn has_no_etcd(member: &Member, seen: &Seen) -> bool {
     }
 }
 
-fn joining(name: &str) -> Step {
+fn wait_for_join(name: &str) -> Step {
     Step::Wait(format!(
         "{name} is joining etcd, which requires the endpoint of the cluster"
     ))
 }
 
-fn is_late(sent: &Sent, limit: SignedDuration, now: Timestamp) -> bool {
-    sent.at.0.duration_until(now) >= limit
+fn has_timed_out(sent: &Sent, timeout: SignedDuration, now: Timestamp) -> bool {
+    sent.at.0.duration_until(now) >= timeout
 }
