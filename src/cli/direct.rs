@@ -28,13 +28,14 @@ pub async fn connect(address: &str, talosconfig: &Path) -> Result<Connection> {
 
 /// Returns the talosconfig to fall back on when the API server cannot be used, and prints a
 /// warning. The fallback requires that `$TALOSCONFIG` is set, and that `name` is an address.
-pub async fn fallback(name: &str, kube: &KubeArgs) -> Option<PathBuf> {
+pub async fn fallback_talosconfig(name: &str, kube: &KubeArgs) -> Option<PathBuf> {
     let file = std::env::var_os("TALOSCONFIG")?;
     if file.is_empty() || name.parse::<NodeAddress>().is_err() {
         return None;
     }
     let probe = async { anyhow::Ok(kube.silent_client(true).await?.apiserver_version().await?) };
-    if let Ok(Ok(_)) = tokio::time::timeout(PROBE_TIMEOUT, probe).await {
+    let api_server_responds = matches!(tokio::time::timeout(PROBE_TIMEOUT, probe).await, Ok(Ok(_)));
+    if api_server_responds {
         return None;
     }
     writeln!(

@@ -11,7 +11,7 @@ use crate::actions::view::plan::Plan;
 use crate::cli::answers::Answers;
 use crate::cli::connect::dialer;
 use crate::cli::etcd_status::{self, EtcdStatusArgs};
-use crate::cli::init::reporter;
+use crate::cli::init::progress_printer;
 use crate::cli::operation::{EXIT_CODES, StartArgs, start};
 use crate::cli::outcome::Outcome;
 use crate::cli::screen::{Label, Line, Screen};
@@ -30,8 +30,8 @@ The command starts an operation, and the controller does the work.
 If the etcd of the cluster in which Ichor runs is full, it cannot store an operation. Then this computer saves a
 snapshot and does the work. That requires permission to read the secrets bundle, and a route to the control planes.";
 
-/// The heading in the help text for the flags that only apply without an operation.
-const DIRECT: &str = "If etcd is too full to store an operation";
+/// The heading in the help text for the flags that only apply when etcd is full.
+const FULL_ETCD_HEADING: &str = "If etcd is too full to store an operation";
 
 /// The subcommands for etcd.
 #[derive(Debug, clap::Subcommand)]
@@ -57,13 +57,13 @@ pub struct DefragmentArgs {
     #[arg(long)]
     yes: bool,
     /// Folder in which the snapshot is saved.
-    #[arg(long, value_name = "FOLDER", default_value = ".", help_heading = DIRECT)]
+    #[arg(long, value_name = "FOLDER", default_value = ".", help_heading = FULL_ETCD_HEADING)]
     snapshot_dir: PathBuf,
     /// Use no API server, but this file with the secrets bundle.
-    #[arg(long, value_name = "FILE", requires = "control_planes", conflicts_with = "cluster", help_heading = DIRECT)]
+    #[arg(long, value_name = "FILE", requires = "control_planes", conflicts_with = "cluster", help_heading = FULL_ETCD_HEADING)]
     bundle: Option<PathBuf>,
     /// With --bundle: the addresses of all control planes.
-    #[arg(long, value_name = "ADDRESS,...", value_delimiter = ',', requires = "bundle", help_heading = DIRECT)]
+    #[arg(long, value_name = "ADDRESS,...", value_delimiter = ',', requires = "bundle", help_heading = FULL_ETCD_HEADING)]
     control_planes: Vec<NodeAddress>,
     #[command(flatten)]
     start: StartArgs,
@@ -86,6 +86,7 @@ async fn defragment(args: &DefragmentArgs) -> Result<Outcome> {
     let kube = &args.start.watch.end.kube;
     let client = kube.client().await?;
     let cluster = find_cluster(&client, kube.namespace(), args.cluster.as_deref()).await?;
+    // There is a `Repair` only if etcd is too full to store an operation.
     if let Some(repair) = Box::pin(Repair::of_cluster(&client, &cluster, dialer())).await? {
         return Box::pin(defragment_directly(args, repair, &cluster.name_any())).await;
     }
@@ -131,7 +132,7 @@ async fn defragment_directly(
     let mut lines = lay_out(&text, WIDTH);
     lines.push(String::new());
     lines.extend(rows::list("members", members).lines());
-    let mut screen = Screen::new(false);
+    let mut screen = Screen::on_stdout();
     screen.print(&lines.into_iter().map(Line::Plain).collect::<Vec<_>>())?;
     if args.start.dry_run {
         return Ok(Outcome::Done);
@@ -145,7 +146,8 @@ async fn defragment_directly(
             return Ok(outcome);
         }
     }
-    let result = Box::pin(repair.run(&args.snapshot_dir, &mut reporter(&mut screen))).await?;
+    let result =
+        Box::pin(repair.run(&args.snapshot_dir, &mut progress_printer(&mut screen))).await?;
     screen.print(&[Line::step(Label::Done, result)])?;
     Ok(Outcome::Done)
 }

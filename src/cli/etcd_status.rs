@@ -18,7 +18,7 @@ const COLUMNS: [&str; 8] = [
 ];
 const UNKNOWN: &str = "unknown";
 /// The note below a table in which a row comes from a TalosMachine's status, and not from etcd.
-const STORED: &str = "A row with ~ is what Ichor has last stored. Its sizes are rounded to 1/64 of the quota, and are at least that large.";
+const STORED_ROW_NOTE: &str = "A row with ~ is what Ichor has last stored. Its sizes are rounded to 1/64 of the quota, and are at least that large.";
 
 /// Arguments of `ichor etcd status`.
 #[derive(Debug, clap::Args)]
@@ -38,35 +38,42 @@ pub async fn run(args: &EtcdStatusArgs) -> anyhow::Result<Outcome> {
     let client = args.kube.client().await?;
     let cluster = find_cluster(&client, args.kube.namespace(), args.cluster.as_deref()).await?;
     let report = Box::pin(read_etcd(&client, &cluster, &Keyring::in_home(), &dialer())).await?;
-    output::write(&(lines(&report).join("\n") + "\n"))?;
+    output::write(&(report_lines(&report).join("\n") + "\n"))?;
     Ok(Outcome::Done)
 }
 
 /// Returns the table of the control planes and of all other members, followed by notes about what
 /// could not be read.
-fn lines(report: &EtcdReport) -> Vec<String> {
-    let known = &report.control_planes;
-    let is_shown = |member: &EtcdMember| {
-        known.iter().any(|machine| match &machine.live {
+fn report_lines(report: &EtcdReport) -> Vec<String> {
+    let control_planes = &report.control_planes;
+    let is_control_plane = |member: &EtcdMember| {
+        control_planes.iter().any(|machine| match &machine.live {
             Some(status) => status.member_id == member.id,
             None => machine.name == member.hostname,
         })
     };
-    let others = report.listed.iter().filter(|member| !is_shown(member));
-    let rows = known.iter().map(machine_row).chain(others.map(other_row));
-    let mut lines = Table::new(COLUMNS, rows).lines(false);
-    let has_stored = known
+    let other_members = report
+        .listed
+        .iter()
+        .filter(|member| !is_control_plane(member));
+    let rows = control_planes
+        .iter()
+        .map(control_plane_row)
+        .chain(other_members.map(other_member_row));
+    let mut lines = Table::new(COLUMNS, rows).lines();
+    let has_stored_row = control_planes
         .iter()
         .any(|machine| machine.live.is_none() && machine.stored.is_some());
-    let gaps = report.gaps.iter().map(String::as_str);
-    for note in has_stored.then_some(STORED).into_iter().chain(gaps) {
+    let stored_note = has_stored_row.then_some(STORED_ROW_NOTE);
+    let read_failures = report.gaps.iter().map(String::as_str);
+    for note in stored_note.into_iter().chain(read_failures) {
         lines.push(String::new());
         lines.extend(lay_out(note, WIDTH));
     }
     lines
 }
 
-fn machine_row(machine: &ControlPlane) -> [String; 8] {
+fn control_plane_row(machine: &ControlPlane) -> [String; 8] {
     let name = machine.name.as_str();
     match (&machine.live, &machine.stored) {
         (Some(status), stored) => live_row(name, status, stored.as_ref()),
@@ -75,6 +82,7 @@ fn machine_row(machine: &ControlPlane) -> [String; 8] {
     }
 }
 
+/// Returns the row of a member that has answered. `stored` only provides the quota.
 fn live_row(name: &str, status: &EtcdStatus, stored: Option<&EtcdDatabase>) -> [String; 8] {
     let role = if status.learner {
         "learner"
@@ -90,11 +98,13 @@ fn live_row(name: &str, status: &EtcdStatus, stored: Option<&EtcdDatabase>) -> [
         if status.is_healthy() { "yes" } else { "no" }.to_owned(),
         format_bytes(status.db_size),
         format_bytes(status.db_size_in_use),
-        stored.map_or_else(|| UNKNOWN.to_owned(), quota),
-        alarms(&status.alarms),
+        stored.map_or_else(|| UNKNOWN.to_owned(), format_quota),
+        format_alarms(&status.alarms),
     ]
 }
 
+/// Returns the row of a member that could not be read, from its TalosMachine's status. `~` marks
+/// the values that may be out of date.
 fn stored_row(name: &str, stored: &EtcdDatabase) -> [String; 8] {
     let role = if stored.leader {
         "~leader"
@@ -108,14 +118,14 @@ fn stored_row(name: &str, stored: &EtcdDatabase) -> [String; 8] {
         UNKNOWN.to_owned(),
         format!("~{}", format_bytes(stored.size_bytes)),
         format!("~{}", format_bytes(stored.used_bytes)),
-        quota(stored),
-        alarms(&stored.alarms),
+        format_quota(stored),
+        format_alarms(&stored.alarms),
     ]
 }
 
 /// Returns the row of a member that belongs to no approved control plane. A member that is still
 /// joining has no host name yet.
-fn other_row(member: &EtcdMember) -> [String; 8] {
+fn other_member_row(member: &EtcdMember) -> [String; 8] {
     let name = if member.hostname.is_empty() {
         UNKNOWN
     } else {
@@ -133,13 +143,13 @@ fn unknown_row(name: &str, id: &str) -> [String; 8] {
 
 /// Formats the quota from the TalosMachine's status. The quota is never read from the machine: it
 /// is part of the configuration, which the role `os:reader` may not read.
-fn quota(stored: &EtcdDatabase) -> String {
+fn format_quota(stored: &EtcdDatabase) -> String {
     stored
         .quota_bytes
         .map_or_else(|| "none".to_owned(), format_bytes)
 }
 
-fn alarms(raised: &[EtcdAlarm]) -> String {
+fn format_alarms(raised: &[EtcdAlarm]) -> String {
     if raised.is_empty() {
         return "none".to_owned();
     }
@@ -187,12 +197,15 @@ mod tests {
             listed: vec![member(1), member(2), member(3)],
             gaps: vec!["cp-2 cannot be read".to_owned()],
         };
-        let text = lines(&report).join("\n");
+        let text = report_lines(&report).join("\n");
         let words = text.split_whitespace().collect::<Vec<_>>().join(" ");
         let want = "MEMBER ID ROLE HEALTHY SIZE IN-USE QUOTA ALARMS \
             cp-1 0000000000000001 leader yes 4 MiB 3 MiB 2.0 GiB NOSPACE \
             cp-2 unknown ~follower unknown ~32 MiB ~32 MiB 2.0 GiB none \
             cp-3 0000000000000003 unknown unknown unknown unknown unknown unknown";
-        assert_eq!(words, format!("{want} {STORED} cp-2 cannot be read"));
+        assert_eq!(
+            words,
+            format!("{want} {STORED_ROW_NOTE} cp-2 cannot be read")
+        );
     }
 }

@@ -38,10 +38,13 @@ Steps:
 Nothing is changed before step 2. If the command stops, run it again with the same flags, and it continues.";
 
 /// The container image of this release of Ichor. `None` in a build that is not a release.
-const OWN_IMAGE: Option<&str> = option_env!("ICHOR_RELEASE_IMAGE");
+const RELEASE_IMAGE: Option<&str> = option_env!("ICHOR_RELEASE_IMAGE");
+
+/// The port of the API server on a control plane.
+const KUBERNETES_API_PORT: u16 = 6443;
 
 /// The argument of a flag of the form `ADDRESS=VALUE`, which sets a value for one machine.
-pub type Assigned = (NodeAddress, String);
+pub type MachineValue = (NodeAddress, String);
 
 /// Arguments of `ichor init`.
 #[derive(Debug, clap::Args)]
@@ -69,21 +72,21 @@ pub struct InitArgs {
     #[arg(long, value_name = "ADDRESS,...", value_delimiter = ',')]
     workers: Vec<NodeAddress>,
     /// Image of Ichor, which the machines must be able to pull. A released binary knows its own image.
-    #[arg(long, value_name = "IMAGE", value_parser = image, default_value = OWN_IMAGE, required = OWN_IMAGE.is_none())]
+    #[arg(long, value_name = "IMAGE", value_parser = parse_image, default_value = RELEASE_IMAGE, required = RELEASE_IMAGE.is_none())]
     image: String,
     /// URL of the cluster's Kubernetes API: a load balancer, or a virtual IP address from a patch. Required with several control planes
     /// [default: port 6443 of the control plane].
     #[arg(long, value_name = "URL")]
     endpoint: Option<String>,
     /// Host name of a machine [default: chosen by Talos].
-    #[arg(long, value_name = "ADDRESS=NAME", value_parser = assigned)]
-    hostname: Vec<Assigned>,
+    #[arg(long, value_name = "ADDRESS=NAME", value_parser = parse_machine_value)]
+    hostname: Vec<MachineValue>,
     /// Disk to install Talos on, by its serial number, WWID or path. Required for a machine that has several.
-    #[arg(long, value_name = "ADDRESS=DISK", value_parser = assigned)]
-    disk: Vec<Assigned>,
+    #[arg(long, value_name = "ADDRESS=DISK", value_parser = parse_machine_value)]
+    disk: Vec<MachineValue>,
     /// The whole fingerprint from the console of a machine, for scripts.
-    #[arg(long, value_name = "ADDRESS=FINGERPRINT", value_parser = assigned_fingerprint)]
-    fingerprint: Vec<Assigned>,
+    #[arg(long, value_name = "ADDRESS=FINGERPRINT", value_parser = parse_machine_fingerprint)]
+    fingerprint: Vec<MachineValue>,
     /// File with a Talos patch for all machines, or with TalosConfigPatches.
     #[arg(long, value_name = "FILE", value_parser = super::config::patch_file())]
     patch: Vec<PathBuf>,
@@ -110,7 +113,7 @@ pub struct InitArgs {
 }
 
 /// Parses `ADDRESS=VALUE`.
-pub fn assigned(text: &str) -> Result<Assigned, String> {
+pub fn parse_machine_value(text: &str) -> Result<MachineValue, String> {
     let (address, value) = text
         .split_once('=')
         .filter(|(_, value)| !value.is_empty())
@@ -122,12 +125,12 @@ pub fn assigned(text: &str) -> Result<Assigned, String> {
 }
 
 /// Parses `ADDRESS=FINGERPRINT`.
-pub fn assigned_fingerprint(text: &str) -> Result<Assigned, String> {
-    let (address, value) = assigned(text)?;
+pub fn parse_machine_fingerprint(text: &str) -> Result<MachineValue, String> {
+    let (address, value) = parse_machine_value(text)?;
     Ok((address, fingerprint(&value)?))
 }
 
-fn image(text: &str) -> Result<String, String> {
+fn parse_image(text: &str) -> Result<String, String> {
     if text.is_empty() || text.contains("://") || text.contains(char::is_whitespace) {
         return Err("must be an image such as registry.internal/ichor:v0.9.0".to_owned());
     }
@@ -138,7 +141,7 @@ fn image(text: &str) -> Result<String, String> {
 pub async fn init(args: &InitArgs) -> anyhow::Result<Outcome> {
     let request = args.request()?;
     let mut dialogue = Dialogue {
-        screen: Screen::new(false),
+        screen: Screen::on_stdout(),
         answers: Answers::new(),
     };
     let summary = [
@@ -167,22 +170,22 @@ pub async fn init(args: &InitArgs) -> anyhow::Result<Outcome> {
     dialogue.show(&summary)?;
     for candidate in &candidates {
         if let Some(outcome) =
-            confirm(&args.fingerprint, &args.disk, candidate, &mut dialogue).await?
+            confirm_machine(&args.fingerprint, &args.disk, candidate, &mut dialogue).await?
         {
             return Ok(outcome);
         }
     }
     let screen = &mut dialogue.screen;
     screen.print(&[Line::Plain(String::new())])?;
-    let ended = Box::pin(init.run(&mut reporter(screen))).await;
+    let ended = Box::pin(init.run(&mut progress_printer(screen))).await;
     let (label, text, outcome) = match ended {
         Ok(kubectl) => {
             let text = format!("cluster {} runs Ichor and manages itself", args.name);
-            let switch = format!("kubectl config use-context {}\n  ", kubectl.context);
+            let use_context = format!("kubectl config use-context {}\n  ", kubectl.context);
             let next = format!(
                 "\nThe cluster's keys are in {}. Back the file up, and then delete its folder.\nTo see the cluster:\n  {}ichor cluster show {}",
                 init.bundle().display(),
-                if kubectl.is_current { "" } else { &switch },
+                if kubectl.is_current { "" } else { &use_context },
                 args.name
             );
             screen.print(&[Line::step(Label::Done, text), Line::Plain(next)])?;
@@ -201,8 +204,8 @@ pub async fn init(args: &InitArgs) -> anyhow::Result<Outcome> {
 
 /// Returns a callback that prints each progress event with the time since the start. It is for
 /// commands that do their work on this computer, and so have no operation to follow.
-pub fn reporter(screen: &mut Screen) -> impl FnMut(Event) {
-    let begun = clock::monotonic();
+pub fn progress_printer(screen: &mut Screen) -> impl FnMut(Event) {
+    let started_at = clock::monotonic();
     move |event| {
         let (label, text) = match event {
             Event::Done(text) => (Label::Done, text),
@@ -210,7 +213,11 @@ pub fn reporter(screen: &mut Screen) -> impl FnMut(Event) {
         };
         // Ignore write errors, so that a closed output does not interrupt the work.
         screen
-            .print(&[Line::Step(label, text, Some(clock::monotonic() - begun))])
+            .print(&[Line::Step(
+                label,
+                text,
+                Some(clock::monotonic() - started_at),
+            )])
             .ok();
     }
 }
@@ -218,9 +225,9 @@ pub fn reporter(screen: &mut Screen) -> impl FnMut(Event) {
 /// Shows a new machine, and asks for its fingerprint and its disk, as `ichor machine approve` does
 /// [compare-at-the-console]. Returns `None` if the user has confirmed the machine, and otherwise
 /// the outcome with which the command ends.
-pub async fn confirm(
-    fingerprints: &[Assigned],
-    disks: &[Assigned],
+pub async fn confirm_machine(
+    fingerprints: &[MachineValue],
+    disks: &[MachineValue],
     candidate: &Candidate,
     dialogue: &mut Dialogue,
 ) -> anyhow::Result<Option<Outcome>> {
@@ -238,7 +245,7 @@ pub async fn confirm(
 }
 
 /// Returns the first value that is assigned to the machine at `address`.
-fn value_for(values: &[Assigned], address: NodeAddress) -> Option<&String> {
+fn value_for(values: &[MachineValue], address: NodeAddress) -> Option<&String> {
     values
         .iter()
         .find(|(machine, _)| *machine == address)
@@ -250,7 +257,10 @@ impl InitArgs {
         self.settings.check()?;
         let endpoint = match (&self.endpoint, self.control_planes.as_slice()) {
             (Some(endpoint), _) => endpoint.clone(),
-            (None, [only]) => format!("https://{}", SocketAddr::new(only.ip(), 6443)),
+            (None, [only]) => format!(
+                "https://{}",
+                SocketAddr::new(only.ip(), KUBERNETES_API_PORT)
+            ),
             (None, _) => bail!(
                 "several control planes require --endpoint: a load balancer, or a virtual IP address (see docs/guides/init.md)"
             ),
@@ -264,8 +274,8 @@ impl InitArgs {
         let folder = self.state_dir.clone();
         Ok(Request {
             cluster,
-            machines: self.machines()?,
-            patches: self.patches()?,
+            machines: self.machine_requests()?,
+            patches: self.read_patches()?,
             image: self.image.clone(),
             folder: folder.unwrap_or_else(|| format!("ichor-{}", self.name).into()),
             kubeconfig: self.kubeconfig.clone(),
@@ -276,7 +286,8 @@ impl InitArgs {
         })
     }
 
-    fn machines(&self) -> anyhow::Result<Vec<MachineRequest>> {
+    /// Fails if an `ADDRESS=VALUE` flag names an unknown machine, or gives a machine two values.
+    fn check_machine_values(&self) -> anyhow::Result<()> {
         for (flag, values) in [
             ("--hostname", &self.hostname),
             ("--disk", &self.disk),
@@ -291,6 +302,11 @@ impl InitArgs {
                 ensure!(equals_first, "{flag} has two values for {address}");
             }
         }
+        Ok(())
+    }
+
+    fn machine_requests(&self) -> anyhow::Result<Vec<MachineRequest>> {
+        self.check_machine_values()?;
         let roles = [
             (MachineRole::ControlPlane, &self.control_planes),
             (MachineRole::Worker, &self.workers),
@@ -306,11 +322,11 @@ impl InitArgs {
         Ok(machines.collect())
     }
 
-    fn patches(&self) -> anyhow::Result<Vec<TalosConfigPatch>> {
+    fn read_patches(&self) -> anyhow::Result<Vec<TalosConfigPatch>> {
         let mut patches = Vec::new();
         for (number, path) in (1..).zip(&self.patch) {
-            // Plain patches are applied in the order of their names, so the number keeps the order
-            // of the flags.
+            // Plain patches are applied in the order of their names, so a number in front of the
+            // name keeps the order of the `--patch` flags.
             let name = format!("{number:02}-{}", file::name(path));
             let parsed = parse_patches(file::input(path, "patch")?, &name, &self.name, &[], &[]);
             patches.extend(parsed.with_context(|| format!("{} cannot be used", file::name(path)))?);

@@ -1,6 +1,6 @@
 //! The flags with which a command reads files or a backup instead of the API server.
 
-use super::snapshot_flags::{identities, location};
+use super::snapshot_flags::{read_identities, store_location};
 use crate::actions::config::validate;
 use crate::actions::etcd::backup::{Saved, Source};
 use crate::actions::etcd::offline::Offline;
@@ -8,34 +8,34 @@ use crate::runtime::file;
 use anyhow::{Context as _, Result, ensure};
 use std::path::PathBuf;
 
-const HEADING: &str = "Without an API server";
-/// The ID of the group of `--objects` and `--from`.
-pub const OFFLINE: &str = "offline";
+const HELP_HEADING: &str = "Without an API server";
+/// The ID of clap's argument group for `--objects` and `--from`.
+pub const OFFLINE_GROUP: &str = "offline";
 
 /// Flags that replace the API server.
 #[derive(Debug, clap::Args)]
-#[command(group(clap::ArgGroup::new(OFFLINE).args(["objects", "from"])))]
+#[command(group(clap::ArgGroup::new(OFFLINE_GROUP).args(["objects", "from"])))]
 pub struct OfflineArgs {
     /// Read Ichor's objects and their Secrets from this file or folder, or "-" for standard input; may be given several times.
-    #[arg(long, value_name = "PATH", help_heading = HEADING)]
+    #[arg(long, value_name = "PATH", help_heading = HELP_HEADING)]
     objects: Vec<PathBuf>,
     /// Read the objects that are stored with an encrypted snapshot in this folder or bucket, as ichor backup restore --from does.
-    #[arg(long, value_name = "URL|PATH", requires = "identity", help_heading = HEADING)]
+    #[arg(long, value_name = "URL|PATH", requires = "identity", help_heading = HELP_HEADING)]
     from: Option<String>,
     /// File of age-keygen with the identity that decrypts the snapshot.
-    #[arg(long, value_name = "FILE", requires = "from", help_heading = HEADING)]
+    #[arg(long, value_name = "FILE", requires = "from", help_heading = HELP_HEADING)]
     identity: Option<PathBuf>,
     /// Name of the snapshot [default: the newest].
-    #[arg(long, value_name = "NAME", requires = "from", help_heading = HEADING)]
+    #[arg(long, value_name = "NAME", requires = "from", help_heading = HELP_HEADING)]
     snapshot: Option<String>,
     /// Region of the bucket in --from [default: `$AWS_REGION`, or us-east-1].
-    #[arg(long, value_name = "REGION", requires = "from", help_heading = HEADING)]
+    #[arg(long, value_name = "REGION", requires = "from", help_heading = HELP_HEADING)]
     region: Option<String>,
     /// File with the CA of the service in --from [default: the public CAs].
-    #[arg(long, value_name = "FILE", requires = "from", help_heading = HEADING)]
+    #[arg(long, value_name = "FILE", requires = "from", help_heading = HELP_HEADING)]
     ca_file: Option<PathBuf>,
     /// File with the secrets bundle, instead of its Secret. After a rotation, it must be the new one.
-    #[arg(long, value_name = "FILE", requires = OFFLINE, help_heading = HEADING)]
+    #[arg(long, value_name = "FILE", requires = OFFLINE_GROUP, help_heading = HELP_HEADING)]
     bundle: Option<PathBuf>,
 }
 
@@ -58,9 +58,9 @@ impl OfflineArgs {
             .map(|path| file::input(path, "secrets bundle"))
             .transpose()?;
         if let Some(from) = &self.from {
-            let store = location(from, self.region.as_deref(), self.ca_file.as_deref())?;
+            let store = store_location(from, self.region.as_deref(), self.ca_file.as_deref())?;
             let source = Source::at(&store)?;
-            let (_, identities) = identities(self.identity.as_deref())?;
+            let (_, identities) = read_identities(self.identity.as_deref())?;
             let snapshot = source
                 .snapshot(self.snapshot.as_deref(), identities)
                 .await?;

@@ -3,8 +3,9 @@
 //! A name on the command line comes first, then the variable `ICHOR_CLUSTER`, and then the only
 //! cluster in the namespace.
 //!
-//! The variable does not use clap's `env`, because clap treats such a value like a typed flag. The
-//! value would conflict with other flags, and would count as the name that `--yes` requires.
+//! This module applies the variable itself, by adding `--cluster` to the command line. With clap's
+//! `env`, the value would count as a flag that the user has typed: it would conflict with other
+//! flags, and would satisfy `--yes`, which requires the cluster's name on the command line.
 
 use crate::actions::api::cluster::find_cluster;
 use crate::runtime::names;
@@ -13,21 +14,22 @@ use clap::{ArgMatches, Command};
 use kube::{Client, ResourceExt as _};
 use std::ffi::OsString;
 
-/// The variable with the default of `--cluster`.
+/// The environment variable with the default of `--cluster`.
 pub const VARIABLE: &str = "ICHOR_CLUSTER";
 /// Describes the variable in the help of the program.
 pub const HELP: &str = "\
 A command without other arguments also takes its cluster as one: ichor status NAME.
 ICHOR_CLUSTER sets the default of --cluster. With --yes or --write, and in machine approve, name the cluster on the command line.";
-/// The ID of the group of [`ClusterName`]. `--yes` requires it.
-pub const NAMED: &str = "named_cluster";
+/// The ID of clap's argument group for [`ClusterName`]. A flag such as `--yes` requires this group
+/// to make the user name the cluster on the command line.
+pub const CLUSTER_NAME_GROUP: &str = "named_cluster";
 
 /// The flags with which a command makes changes without asking. Such a command must not take its
 /// cluster from [`VARIABLE`].
-const UNASKED: [&str; 2] = ["yes", "write"];
+const SKIP_CONFIRMATION_FLAGS: [&str; 2] = ["yes", "write"];
 /// The commands in which the optional `--cluster` moves a machine to that cluster. They do not take
 /// that flag from [`VARIABLE`].
-const JOINING: [&str; 2] = ["approve", "reclaim"];
+const COMMANDS_THAT_MOVE_MACHINES: [&str; 2] = ["approve", "reclaim"];
 
 /// The cluster of a command below `ichor cluster`.
 #[derive(Debug, clap::Args)]
@@ -49,7 +51,7 @@ impl ClusterName {
 }
 
 /// Returns the given name, or else the name of the only cluster in the namespace.
-pub async fn or_only(
+pub async fn given_or_only_cluster(
     client: &Client,
     namespace: &str,
     given: Option<&str>,
@@ -60,77 +62,85 @@ pub async fn or_only(
     }
 }
 
-/// Parses a command line, and adds a hint to the errors for common mistakes.
-///
-/// `default` is the value of [`VARIABLE`]. It is added as `--cluster` if the command line can take
-/// that flag.
+/// Parses a command line. Unlike clap alone, it accepts the cluster as a bare argument, adds hints
+/// to the errors for common mistakes, and applies `default_cluster`, the value of [`VARIABLE`].
 pub fn parse(
     program: Command,
-    mut args: Vec<OsString>,
-    default: Option<&str>,
+    args: Vec<OsString>,
+    default_cluster: Option<&str>,
 ) -> Result<ArgMatches, clap::Error> {
     let (command, position) = subcommand(&program, &args);
     let takes_cluster = command
         .get_arguments()
         .any(|flag| flag.get_long() == Some("cluster"));
+    let takes_positionals = command.get_positionals().next().is_some();
     if takes_cluster
-        && command.get_positionals().next().is_none()
-        && let Some(matches) = with_name_as_flag(&program, &args, position)
+        && !takes_positionals
+        && let Some(matches) = parse_with_bare_cluster(&program, &args, position)
     {
         return Ok(matches);
     }
-    let hint = args
-        .get(position)
-        .and_then(|word| near_miss(command.get_name(), word.to_str()?))
-        .map(str::to_owned)
-        .or_else(|| machine_as_flag(&program, &args));
-    if let Some(hint) = hint {
-        return program.try_get_matches_from(args).map_err(|mut error| {
-            error.remove(ContextKind::SuggestedSubcommand);
-            error.remove(ContextKind::SuggestedArg);
-            error.insert(
-                ContextKind::Suggested,
-                ContextValue::StyledStrs(vec![hint.into()]),
-            );
-            error
-        });
+    if let Some(hint) = hint_for_mistake(&program, &args) {
+        return program
+            .try_get_matches_from(args)
+            .map_err(|error| replace_suggestions(error, hint));
     }
-    let Some(default) = default.filter(|name| takes_cluster && !name.is_empty()) else {
-        return program.try_get_matches_from(args);
-    };
-    let typed = program.clone().try_get_matches_from(&args);
+    match default_cluster {
+        Some(cluster) if takes_cluster && !cluster.is_empty() => {
+            parse_with_default_cluster(program, args, cluster)
+        }
+        _ => program.try_get_matches_from(args),
+    }
+}
+
+/// Parses a command line, with `--cluster` set to `default_cluster` where that default applies.
+///
+/// If the default cannot be used and the command line has an error of its own, the error of the
+/// command line is returned.
+fn parse_with_default_cluster(
+    program: Command,
+    mut args: Vec<OsString>,
+    default_cluster: &str,
+) -> Result<ArgMatches, clap::Error> {
+    let (command, position) = subcommand(&program, &args);
+    let without_default = program.clone().try_get_matches_from(&args);
     // `backup list` and `access list` ignore the variable. Released versions list all clusters
     // there, and scripts rely on those rows.
     let lists_all = command.get_name() == "list" && (args[1] == "backup" || args[1] == "access");
-    if typed.is_ok() && (lists_all || JOINING.contains(&command.get_name())) {
-        return typed;
+    let moves_machine = COMMANDS_THAT_MOVE_MACHINES.contains(&command.get_name());
+    if without_default.is_ok() && (lists_all || moves_machine) {
+        return without_default;
     }
-    if let Err(why) = names::object(default) {
+    if let Err(why) = names::object(default_cluster) {
+        without_default?;
         let text = format!("{VARIABLE} is {why}\n");
-        return typed.and(Err(clap::Error::raw(ErrorKind::ValueValidation, text)));
+        return Err(clap::Error::raw(ErrorKind::ValueValidation, text));
     }
-    args.insert(position, format!("--cluster={default}").into());
+    args.insert(position, format!("--cluster={default_cluster}").into());
     // Parsing fails if the command line already names a cluster, or has a flag that conflicts with
     // `--cluster`. The variable does not apply then.
-    let Ok(completed) = program.try_get_matches_from(args) else {
-        return typed;
+    let Ok(with_default) = program.try_get_matches_from(args) else {
+        return without_default;
     };
-    if is_unasked(&completed) {
-        // A command that does not ask must not use the variable. Ignoring the variable is not safe
-        // either, because the command might act on another cluster than the variable names.
+    // A command that does not ask must not use the variable. Ignoring the variable is not safe
+    // either, because the command might act on another cluster than the variable names.
+    if skips_confirmation(&with_default) {
+        without_default?;
         let text =
             format!("{VARIABLE} is set, but this command asks no question; add --cluster NAME\n");
-        return typed.and(Err(clap::Error::raw(
-            ErrorKind::MissingRequiredArgument,
-            text,
-        )));
+        return Err(clap::Error::raw(ErrorKind::MissingRequiredArgument, text));
     }
-    Ok(completed)
+    Ok(with_default)
 }
 
 /// Parses a command line such as `ichor status prod`, by turning the one word that clap does not
 /// expect into `--cluster=prod`. Returns `None` if there is no such word, or parsing still fails.
-fn with_name_as_flag(program: &Command, args: &[OsString], position: usize) -> Option<ArgMatches> {
+/// `position` is the index of the first word after the subcommand.
+fn parse_with_bare_cluster(
+    program: &Command,
+    args: &[OsString],
+    position: usize,
+) -> Option<ArgMatches> {
     let error = program
         .clone()
         .try_get_matches_from(args)
@@ -139,17 +149,37 @@ fn with_name_as_flag(program: &Command, args: &[OsString], position: usize) -> O
     let name = error.get(ContextKind::InvalidArg)?.to_string();
     // The word may occur twice, as in `ichor status -n lab lab`, so try each position.
     (position..args.len())
-        .filter(|at| args[*at] == *name)
-        .find_map(|at| {
+        .filter(|index| args[*index] == *name)
+        .find_map(|index| {
             let mut completed = args.to_vec();
-            completed[at] = format!("--cluster={name}").into();
+            completed[index] = format!("--cluster={name}").into();
             program.clone().try_get_matches_from(completed).ok()
         })
 }
 
+/// Returns a hint if the command line has one of the common mistakes.
+fn hint_for_mistake(program: &Command, args: &[OsString]) -> Option<String> {
+    let (command, position) = subcommand(program, args);
+    args.get(position)
+        .and_then(|word| hint_for_guessed_subcommand(command.get_name(), word.to_str()?))
+        .map(str::to_owned)
+        .or_else(|| hint_for_talosctl_flag(program, args))
+}
+
+/// Replaces clap's suggestions in an error with `hint`.
+fn replace_suggestions(mut error: clap::Error, hint: String) -> clap::Error {
+    error.remove(ContextKind::SuggestedSubcommand);
+    error.remove(ContextKind::SuggestedArg);
+    error.insert(
+        ContextKind::Suggested,
+        ContextValue::StyledStrs(vec![hint.into()]),
+    );
+    error
+}
+
 /// Returns a hint if `word` is not a subcommand of `group`, but is a likely guess for another
 /// command.
-fn near_miss(group: &str, word: &str) -> Option<&'static str> {
+fn hint_for_guessed_subcommand(group: &str, word: &str) -> Option<&'static str> {
     match (group, word) {
         ("machine" | "node", "shutdown" | "stop") => {
             Some("ichor machine power-off stops one machine, and ichor cluster shutdown stops all")
@@ -172,13 +202,14 @@ fn near_miss(group: &str, word: &str) -> Option<&'static str> {
 
 /// Returns a hint if the command line names its machine with talosctl's `-n` or `--nodes`, and
 /// would be valid without that flag.
-fn machine_as_flag(program: &Command, args: &[OsString]) -> Option<String> {
+fn hint_for_talosctl_flag(program: &Command, args: &[OsString]) -> Option<String> {
     let (command, position) = subcommand(program, args);
     let group = args.get(1)?;
     if group != "machine" && group != "node" {
         return None;
     }
-    let flag = (position..args.len()).find(|at| args[*at] == "-n" || args[*at] == "--nodes")?;
+    let flag =
+        (position..args.len()).find(|index| args[*index] == "-n" || args[*index] == "--nodes")?;
     let mut corrected = args.to_vec();
     corrected.remove(flag);
     program.clone().try_get_matches_from(corrected).ok()?;
@@ -206,12 +237,12 @@ fn subcommand<'a>(program: &'a Command, args: &[OsString]) -> (&'a Command, usiz
     (command, position)
 }
 
-/// Whether the innermost subcommand has one of the flags in [`UNASKED`].
-fn is_unasked(matches: &ArgMatches) -> bool {
+/// Whether the innermost subcommand has one of the flags in [`SKIP_CONFIRMATION_FLAGS`].
+fn skips_confirmation(matches: &ArgMatches) -> bool {
     if let Some((_, inner)) = matches.subcommand() {
-        return is_unasked(inner);
+        return skips_confirmation(inner);
     }
-    UNASKED
+    SKIP_CONFIRMATION_FLAGS
         .iter()
         .any(|flag| matches!(matches.try_get_one::<bool>(flag), Ok(Some(true))))
 }

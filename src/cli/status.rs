@@ -1,4 +1,6 @@
 //! `ichor status`: shows what is broken, what needs manual action, and what is in progress.
+//!
+//! Each such finding is an [`Item`]. Items with the same cause are printed as one [`Brief`].
 
 use super::connect::KubeArgs;
 use super::outcome::Outcome;
@@ -56,9 +58,10 @@ pub async fn run(args: &StatusArgs) -> anyhow::Result<Outcome> {
     let mut items = inventory.items(now);
     let mut clusters = inventory.clusters(now);
     if let Some(wanted) = args.cluster.as_deref() {
-        items.retain(|item| concerns(item, wanted));
+        items.retain(|item| concerns_cluster(item, wanted));
         clusters.retain(|(name, _)| *name == wanted);
     }
+    // The items are sorted with the most urgent first.
     let level = items
         .first()
         .map_or(Level::Working, |item| item.assessment.level);
@@ -68,7 +71,7 @@ pub async fn run(args: &StatusArgs) -> anyhow::Result<Outcome> {
         .collect();
     if let Some(format) = args.output {
         let clusters: BTreeMap<_, _> = clusters.into_iter().collect();
-        let with_steps = |item: &Item| {
+        let item_with_steps = |item: &Item| {
             let mut entry = json!(item);
             let steps = inventory.steps(item, now).into_iter().map(|step| {
                 let command = step.command(args.kube.namespace());
@@ -77,8 +80,8 @@ pub async fn run(args: &StatusArgs) -> anyhow::Result<Outcome> {
             entry["next"] = steps.collect();
             entry
         };
-        let items: Vec<_> = items.iter().map(with_steps).collect();
-        let all = json!({
+        let items: Vec<_> = items.iter().map(item_with_steps).collect();
+        let document = json!({
             "state": level,
             "controller": inventory.controller(),
             "clusters": clusters,
@@ -89,9 +92,9 @@ pub async fn run(args: &StatusArgs) -> anyhow::Result<Outcome> {
             Format::Json => OutputFormat::Json,
             Format::Yaml => OutputFormat::Yaml,
         };
-        output::print(&all, format)?;
+        output::print(&document, format)?;
     } else {
-        let colours = Screen::new(false).has_colours();
+        let colours = Screen::on_stdout().has_colours();
         let names: Vec<_> = upcoming.into_keys().collect();
         let lines = lines(
             &inventory,
@@ -110,14 +113,14 @@ pub async fn run(args: &StatusArgs) -> anyhow::Result<Outcome> {
     })
 }
 
-/// Whether an item belongs in the status of `cluster`. An item without names always does, because
-/// it is about the controller, or about objects that cannot be read.
-fn concerns(item: &Item, cluster: &str) -> bool {
+/// Whether an item belongs in the status of `cluster`. An item that names no object always
+/// does, because it is about the controller, or about objects that cannot be read.
+fn concerns_cluster(item: &Item, cluster: &str) -> bool {
     item.cluster == cluster || item.names.is_empty()
 }
 
 /// Returns the label whose colour is used for a level.
-fn label(level: Level) -> Label {
+fn colour_label(level: Level) -> Label {
     match level {
         Level::Broken | Level::NotKnown => Label::Failed,
         Level::Waiting => Label::Waiting,
@@ -153,29 +156,41 @@ pub(super) fn lines(
             lines.push(String::new());
         }
         let first = &section[0];
-        lines.push(label(first.level).paint(&first.heading.to_uppercase(), colours));
+        lines.push(colour_label(first.level).paint(&first.heading.to_uppercase(), colours));
         for brief in section {
             lines.extend(brief_lines(brief, namespace));
         }
     }
+    lines.extend(upcoming_lines(inventory, clusters, items, now));
+    lines
+}
+
+/// Returns a section for each cluster that has upcoming work.
+fn upcoming_lines(
+    inventory: &Inventory,
+    clusters: &[&str],
+    items: &[Item],
+    now: Timestamp,
+) -> Vec<String> {
+    let mut lines = Vec::new();
     for name in clusters {
         let mut agenda = inventory.agenda.of(name, now);
-        // An operation that a section above already shows is not repeated as upcoming work.
-        let is_above = |operation: &String| {
+        // An operation that is among the items is not repeated here, unless it is only scheduled.
+        let is_already_shown = |operation: &String| {
             items.iter().any(|item| {
                 item.kind == "TalosOperation"
                     && item.names.contains(operation)
                     && item.assessment.word != SCHEDULED
             })
         };
-        agenda.retain(|entry| !entry.operation.as_ref().is_some_and(is_above));
+        agenda.retain(|entry| !entry.operation.as_ref().is_some_and(is_already_shown));
         if !agenda.is_empty() {
-            let place = if clusters.len() > 1 {
+            let in_cluster = if clusters.len() > 1 {
                 format!(" in cluster {name}")
             } else {
                 String::new()
             };
-            lines.extend([String::new(), format!("UPCOMING{place}")]);
+            lines.extend([String::new(), format!("UPCOMING{in_cluster}")]);
             lines.extend(agenda_lines(&agenda).iter().map(|line| format!("  {line}")));
         }
     }
@@ -198,15 +213,16 @@ fn headline(
         // A more urgent level compares as less.
         level = level.min(item.assessment.level);
     }
-    let call = match (level, most_urgent) {
+    let call_to_action = match (level, most_urgent) {
+        // The cluster's own state does not explain the urgency, so say what the item needs.
         (Level::Broken | Level::Waiting, Some(item)) if level < standing.level => {
             format!(". It needs you: {}", item.need())
         }
         (Level::Broken | Level::Waiting, _) => ". It needs you".to_owned(),
         (_, _) => String::new(),
     };
-    let text = visible(&format!("Cluster {name}: {standing}{call}"));
-    label(level).paint(&text, colours)
+    let text = visible(&format!("Cluster {name}: {standing}{call_to_action}"));
+    colour_label(level).paint(&text, colours)
 }
 
 /// Returns the subjects of a brief, and indented below them its cause and the next steps.
@@ -236,6 +252,7 @@ mod tests {
 
     #[test]
     fn the_status_of_one_cluster_has_its_items_and_the_controller() {
+        // The item's cluster, the names of its objects, and whether the status of prod shows it.
         for (cluster, names, want) in [
             ("prod", vec!["nightly"], true),
             ("lab", vec!["nightly"], false),
@@ -249,7 +266,7 @@ mod tests {
                 subject: String::new(),
                 assessment: Assessment::new(Level::Broken, "Why", ""),
             };
-            assert_eq!(concerns(&item, "prod"), want, "{item:?}");
+            assert_eq!(concerns_cluster(&item, "prod"), want, "{item:?}");
         }
     }
 

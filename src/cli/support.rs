@@ -47,7 +47,7 @@ pub async fn run(args: &SupportArgs) -> anyhow::Result<Outcome> {
     }
     let path = args.file.clone().unwrap_or_else(default_path);
     let mut archive = Archive::create(&path)?;
-    let mut screen = Screen::new(false);
+    let mut screen = Screen::on_stdout();
     screen.print(&[Line::step(Label::Wait, "reading objects and machines")])?;
     let scope = Scope {
         namespace,

@@ -16,13 +16,13 @@ use std::path::PathBuf;
 #[derive(Debug, clap::Args)]
 pub struct UiArgs {
     /// Address to listen on. Without --bearer-tokens, it must be a loopback address.
-    #[arg(long, value_name = "ADDRESS:PORT", default_value = "127.0.0.1:7443", value_parser = address)]
+    #[arg(long, value_name = "ADDRESS:PORT", default_value = "127.0.0.1:7443", value_parser = parse_address)]
     listen: SocketAddr,
     /// Serve many users over TLS, each with their own Kubernetes token. The credentials of the kubeconfig are not used.
     #[arg(long, conflicts_with = "as_user")]
     bearer_tokens: bool,
     /// Host name under which users open the web UI, besides localhost; may be given several times.
-    #[arg(long, value_name = "NAME", requires = "bearer_tokens", value_parser = host)]
+    #[arg(long, value_name = "NAME", requires = "bearer_tokens", value_parser = parse_host)]
     host: Vec<String>,
     /// Certificate to serve, which is read again for each connection [default: a self-signed one].
     #[arg(long, value_name = "FILE", requires_all = ["bearer_tokens", "tls_key_file"])]
@@ -34,12 +34,12 @@ pub struct UiArgs {
     kube: KubeArgs,
 }
 
-fn address(text: &str) -> Result<SocketAddr, &'static str> {
+fn parse_address(text: &str) -> Result<SocketAddr, &'static str> {
     text.parse()
         .map_err(|_| "must be an IP address with a port, such as 127.0.0.1:7443")
 }
 
-fn host(text: &str) -> Result<String, String> {
+fn parse_host(text: &str) -> Result<String, String> {
     let is_bare_host = text
         .parse::<http::uri::Authority>()
         .is_ok_and(|authority| authority.host() == text);
@@ -59,9 +59,9 @@ pub fn main(args: &UiArgs) -> anyhow::Result<Outcome> {
         .enable_all()
         .build()
         .context("starting the runtime")?;
-    let ended = runtime.block_on(run(args));
+    let outcome = runtime.block_on(run(args));
     runtime.shutdown_background();
-    ended
+    outcome
 }
 
 async fn run(args: &UiArgs) -> anyhow::Result<Outcome> {
@@ -70,10 +70,11 @@ async fn run(args: &UiArgs) -> anyhow::Result<Outcome> {
         args.bearer_tokens || address.ip().is_loopback(),
         "the web UI would act with your kubeconfig, so {address} must be a loopback address. To serve other people, add --bearer-tokens"
     );
-    let client = args.kube.silent_client(!args.bearer_tokens).await?;
-    let files = args.tls_cert_file.clone().zip(args.tls_key_file.clone());
+    let with_credentials = !args.bearer_tokens;
+    let client = args.kube.silent_client(with_credentials).await?;
+    let certificate_and_key = args.tls_cert_file.clone().zip(args.tls_key_file.clone());
     let tls = if args.bearer_tokens {
-        Some(Tls::new(files, &args.host)?)
+        Some(Tls::new(certificate_and_key, &args.host)?)
     } else {
         None
     };
@@ -83,16 +84,16 @@ async fn run(args: &UiArgs) -> anyhow::Result<Outcome> {
     let address = listener.local_addr()?;
     let stop = shutdown::requested()?;
     if !ui::has_page() {
-        say(ui::NO_PAGE);
+        print_line(ui::NO_PAGE);
     }
     let login = if args.bearer_tokens {
-        say(&format!("Serving https://{address}"));
+        print_line(&format!("Serving https://{address}"));
         Login::Token
     } else {
-        say(
+        print_line(
             "The web UI acts with your kubeconfig, until Ctrl-C. A link works once; the next one then appears here.",
         );
-        Login::link(move |code| say(&format!("http://{address}/#login={code}")))
+        Login::link(move |code| print_line(&format!("http://{address}/#login={code}")))
     };
     let router = ui::router(client, args.kube.namespace(), login, args.host.clone());
     tokio::select! {
@@ -103,6 +104,6 @@ async fn run(args: &UiArgs) -> anyhow::Result<Outcome> {
 }
 
 /// Prints a line, and ignores write errors, so that a closed output does not stop the server.
-fn say(text: &str) {
+fn print_line(text: &str) {
     writeln!(std::io::stdout(), "{text}").ok();
 }

@@ -44,7 +44,7 @@ pub struct CommonArgs {
 #[derive(Debug, clap::Args)]
 pub struct KubernetesArgs {
     /// Version of Kubernetes, such as v1.36.1. Without it, the command says which minor releases fit the cluster.
-    #[arg(id = "target_version", value_name = "VERSION", value_parser = target_version, required_if_eq("yes", "true"))]
+    #[arg(id = "target_version", value_name = "VERSION", value_parser = parse_target_version, required_if_eq("yes", "true"))]
     version: Option<String>,
     /// Maximum number of workers whose kubelet is upgraded at the same time [default: 1].
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(i32).range(1..=100))]
@@ -57,7 +57,7 @@ pub struct KubernetesArgs {
 #[derive(Debug, clap::Args)]
 pub struct CiliumArgs {
     /// Version of Cilium, such as v1.20.0.
-    #[arg(id = "target_version", value_name = "VERSION", value_parser = target_version)]
+    #[arg(id = "target_version", value_name = "VERSION", value_parser = parse_target_version)]
     version: String,
     #[command(flatten)]
     common: CommonArgs,
@@ -77,7 +77,7 @@ pub struct ManifestsArgs {
 #[derive(Debug, clap::Args)]
 pub struct TalosArgs {
     /// Version of Talos, such as v1.14.3. Without it, the command lists the versions of the Image Factory that fit the cluster.
-    #[arg(id = "target_version", value_name = "VERSION", value_parser = target_version)]
+    #[arg(id = "target_version", value_name = "VERSION", value_parser = parse_target_version)]
     version: Option<String>,
     /// Installer image, instead of that of the specs or the schematic that each machine runs. Requires the role ichor-admin.
     #[arg(long, value_name = "IMAGE")]
@@ -93,20 +93,20 @@ pub struct TalosArgs {
 
 /// Starts an upgrade. For Talos or Kubernetes without a version, lists the versions that fit.
 pub async fn run(command: &UpgradeCommand) -> anyhow::Result<Outcome> {
-    let (kind, args) = match command {
+    let (kind, common) = match command {
         UpgradeCommand::Talos(args) => (OperationKind::TalosUpgrade, &args.common),
         UpgradeCommand::Kubernetes(args) => (OperationKind::KubernetesUpgrade, &args.common),
         UpgradeCommand::Cilium(args) => (OperationKind::CiliumUpgrade, &args.common),
         UpgradeCommand::Manifests(args) => (OperationKind::ApplyManifests, &args.common),
     };
-    let kube = &args.start.watch.end.kube;
+    let kube = &common.start.watch.end.kube;
     let client = kube.client().await?;
-    let cluster = find_cluster(&client, kube.namespace(), args.cluster.as_deref()).await?;
+    let cluster = find_cluster(&client, kube.namespace(), common.cluster.as_deref()).await?;
     let name = cluster.name_any();
     let request = match command {
         UpgradeCommand::Talos(args) => {
             let Some(version) = args.version.clone() else {
-                return Box::pin(list_versions(&client, &cluster, &args.common)).await;
+                return Box::pin(list_talos_versions(&client, &cluster, common)).await;
             };
             let rollout = args
                 .rollout
@@ -121,7 +121,7 @@ pub async fn run(command: &UpgradeCommand) -> anyhow::Result<Outcome> {
         }
         UpgradeCommand::Kubernetes(args) => {
             let Some(version) = args.version.clone() else {
-                return Box::pin(list_releases(&client, &cluster, &args.common)).await;
+                return Box::pin(list_kubernetes_releases(&client, &cluster, common)).await;
             };
             ClusterRequest {
                 version,
@@ -140,12 +140,12 @@ pub async fn run(command: &UpgradeCommand) -> anyhow::Result<Outcome> {
         UpgradeCommand::Manifests(_) => ClusterRequest::default(),
     };
     let operation = request.build(kind, &name, kube.namespace());
-    let plan = Plan::of_cluster(operation, &cluster).unless(args.yes);
-    Box::pin(start(&client, &plan, &args.start)).await
+    let plan = Plan::of_cluster(operation, &cluster).unless(common.yes);
+    Box::pin(start(&client, &plan, &common.start)).await
 }
 
 /// Prints the versions of Talos to which a cluster can be upgraded, the newest first.
-async fn list_versions(
+async fn list_talos_versions(
     client: &Client,
     cluster: &TalosCluster,
     args: &CommonArgs,
@@ -157,7 +157,8 @@ async fn list_versions(
             "--yes requires a VERSION. Without both, the command lists the versions that fit"
         );
     }
-    let versions = talos_versions(client, cluster, true).await?;
+    let allow_local_addresses = true;
+    let versions = talos_versions(client, cluster, allow_local_addresses).await?;
     if let Some(format @ (OutputFormat::Json | OutputFormat::Yaml)) = args.start.watch.end.output {
         output::print(&versions, format)?;
     } else if versions.is_empty() {
@@ -169,7 +170,7 @@ async fn list_versions(
 }
 
 /// Prints the minor releases of Kubernetes to which a cluster can be upgraded, the newest first.
-async fn list_releases(
+async fn list_kubernetes_releases(
     client: &Client,
     cluster: &TalosCluster,
     args: &CommonArgs,
@@ -199,7 +200,7 @@ fn release_line(release: &Release) -> String {
 
 /// Parses the version argument. Other commands take the name of a cluster in this position, so the
 /// error for a word that looks like a name suggests `--cluster`.
-fn target_version(text: &str) -> Result<String, String> {
+fn parse_target_version(text: &str) -> Result<String, String> {
     version(text).map_err(|why| match names::object(text) {
         Ok(name) if !name.contains('.') => {
             format!("{why}. If this is a cluster, write --cluster {name}")

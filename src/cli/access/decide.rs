@@ -39,30 +39,45 @@ pub struct RequestArgs {
     kube: KubeArgs,
 }
 
+/// How the user confirms a decision before it is stored.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Confirmation {
+    /// The user must type the role that the request asks for.
+    TypeRole,
+    /// The user is not asked.
+    Skip,
+}
+
 /// Runs a subcommand.
 pub async fn run(command: &AccessCommand) -> anyhow::Result<Outcome> {
     match command {
         AccessCommand::List(args) => objects::list_access_requests(args).await,
         AccessCommand::Approve { request, yes } => {
-            decide(request, AccessApproval::Approved, !yes).await
+            let confirmation = if *yes {
+                Confirmation::Skip
+            } else {
+                Confirmation::TypeRole
+            };
+            decide(request, AccessApproval::Approved, confirmation).await
         }
-        AccessCommand::Deny(request) => decide(request, AccessApproval::Denied, false).await,
+        AccessCommand::Deny(request) => {
+            decide(request, AccessApproval::Denied, Confirmation::Skip).await
+        }
     }
 }
 
-/// Shows a request and stores the decision, unless the request already has this decision. With
-/// `asks_for_role`, the user must first type the requested role.
+/// Shows a request and stores the decision, unless the request already has this decision.
 async fn decide(
     args: &RequestArgs,
     approval: AccessApproval,
-    asks_for_role: bool,
+    confirmation: Confirmation,
 ) -> anyhow::Result<Outcome> {
     let client = args.kube.client().await?;
     let namespace = args.kube.namespace();
     let request = access::find(&client, namespace, &args.name).await?;
     let is_approval = approval == AccessApproval::Approved;
     access::check(&request, approval)?;
-    let mut screen = Screen::new(false);
+    let mut screen = Screen::on_stdout();
     if request.spec.approval != approval {
         // Try the decision as a dry run, so that the user is not asked to confirm a decision that
         // admission would reject.
@@ -70,7 +85,7 @@ async fn decide(
         let rows = access::rows(&request, is_approval);
         let lines = rows.iter().flat_map(Row::lines).chain([String::new()]);
         screen.print(&lines.map(Line::Plain).collect::<Vec<_>>())?;
-        if asks_for_role {
+        if confirmation == Confirmation::TypeRole {
             let role = request.spec.role.as_str();
             let question = format!("Type {role} to approve the request: ");
             let mut answers = Answers::new();

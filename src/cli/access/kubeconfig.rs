@@ -64,6 +64,6 @@ pub async fn kubeconfig(args: &KubeconfigArgs) -> anyhow::Result<Outcome> {
         })?;
         sign(bundle.kubernetes_ca(clock::now())?)?
     };
-    let mut screen = Screen::new(issue.prints_file());
-    issue.deliver(&config, args.kube.kubeconfig(), &mut screen)
+    let mut screen = Screen::on_stderr_if(issue.prints_file());
+    issue.save_or_print(&config, args.kube.kubeconfig(), &mut screen)
 }

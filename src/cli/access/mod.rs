@@ -53,19 +53,19 @@ impl IssueArgs {
 
     /// Adds the new context to the user's file, or prints a file with only that context.
     ///
-    /// The user's file is `--file`, or else `default`, or else the file that talosctl or kubectl
-    /// uses.
-    fn deliver(
+    /// The user's file is `--file`, or else `fallback_path`, or else the file that talosctl or
+    /// kubectl uses.
+    fn save_or_print(
         &self,
         config: &ClientConfig,
-        default: Option<&Path>,
+        fallback_path: Option<&Path>,
         screen: &mut Screen,
     ) -> anyhow::Result<Outcome> {
         let mut lines = Vec::new();
         if self.prints_file() {
             output::write(&config.text()?)?;
         } else {
-            let merged = config.merge_into(self.file.as_deref().or(default), clock::now())?;
+            let merged = config.merge_into(self.file.as_deref().or(fallback_path), clock::now())?;
             let name = merged.context;
             let path = merged.path.display();
             let text = if merged.is_current {
@@ -91,7 +91,7 @@ impl IssueArgs {
         let end = config.signed.not_after;
         let text = format!("the certificate is valid until {end}; {issuer} cannot revoke it");
         lines.push(Line::step(Label::Warning, text));
-        // The credentials are already delivered, so a closed terminal must not fail the command.
+        // The credentials are already written, so a closed terminal must not fail the command.
         screen.print(&lines).ok();
         Ok(Outcome::Done)
     }

@@ -13,7 +13,7 @@ use crate::actions::text::ichor_command;
 use crate::actions::text::rows::visible;
 use crate::cli::connect::{KubeArgs, dialer};
 use crate::cli::follow::{Follower, Update, still_trying};
-use crate::cli::offline::{OFFLINE, OfflineArgs};
+use crate::cli::offline::{OFFLINE_GROUP, OfflineArgs};
 use crate::cli::outcome::Outcome;
 use crate::cli::output::resource_name;
 use crate::cli::screen::{Label, Line, Screen};
@@ -35,14 +35,14 @@ pub struct TalosconfigArgs {
     #[arg(long, value_name = "ROLE", value_parser = parse_role)]
     role: Option<TalosRole>,
     /// Why you need access, for the approver. Required if you may not read the secrets bundle.
-    #[arg(long, value_name = "TEXT", conflicts_with = OFFLINE)]
+    #[arg(long, value_name = "TEXT", conflicts_with = OFFLINE_GROUP)]
     reason: Option<String>,
     /// Continue with this TalosAccessRequest, which you created on this computer.
     #[arg(
         long,
         value_name = "NAME",
         value_parser = names::object,
-        conflicts_with_all = ["cluster", "duration", "role", "reason", OFFLINE]
+        conflicts_with_all = ["cluster", "duration", "role", "reason", OFFLINE_GROUP]
     )]
     request: Option<String>,
     /// Time to wait for the approval.
@@ -64,9 +64,9 @@ fn parse_role(text: &str) -> Result<TalosRole, String> {
 pub async fn talosconfig(args: &TalosconfigArgs) -> anyhow::Result<Outcome> {
     let issue = &args.issue;
     let namespace = args.kube.namespace();
-    let mut screen = Screen::new(issue.prints_file());
+    let mut screen = Screen::on_stderr_if(issue.prints_file());
     if let Some(offline) = Box::pin(args.offline.read(issue.cluster.as_deref(), namespace)).await? {
-        return Box::pin(from_files(args, offline, &mut screen)).await;
+        return Box::pin(issue_offline(args, offline, &mut screen)).await;
     }
     let client = args.kube.client().await?;
     if let Some(name) = &args.request {
@@ -89,7 +89,7 @@ pub async fn talosconfig(args: &TalosconfigArgs) -> anyhow::Result<Outcome> {
             );
             screen.print(&[Line::step(Label::Warning, text)])?;
         }
-        return issue.deliver(&config, None, &mut screen);
+        return issue.save_or_print(&config, None, &mut screen);
     }
     permission::require::<TalosAccessRequest>(&client, namespace, &["create"], None).await?;
     let reason = args.reason.as_deref().with_context(|| {
@@ -110,9 +110,9 @@ pub async fn talosconfig(args: &TalosconfigArgs) -> anyhow::Result<Outcome> {
     await_certificate(args, &client, request, &mut screen).await
 }
 
-/// Signs the certificate with a secrets bundle from files or a backup. Fails if a machine of the
-/// cluster turns out to have other keys than the bundle.
-async fn from_files(
+/// Signs the certificate with a secrets bundle from files or a backup. The machines are asked
+/// first, and the command fails if one of them has other keys than the bundle.
+async fn issue_offline(
     args: &TalosconfigArgs,
     mut offline: Offline,
     screen: &mut Screen,
@@ -136,7 +136,7 @@ async fn from_files(
         args.issue.validity()?,
         now,
     )?;
-    args.issue.deliver(&config, None, screen)
+    args.issue.save_or_print(&config, None, screen)
 }
 
 /// Waits for the certificate of a request, and writes the talosconfig.
@@ -152,23 +152,28 @@ async fn await_certificate(
     let key = access::read_key(&request)?;
     let name = request.name_any();
     let namespace = args.kube.namespace();
-    let file = if args.issue.file.is_some() {
+    let file_flag = if args.issue.file.is_some() {
         " --file FILE"
     } else {
         ""
     };
-    let resume = ichor_command(&format!("talosconfig --request {name}{file}"), namespace);
+    let resume = ichor_command(
+        &format!("talosconfig --request {name}{file_flag}"),
+        namespace,
+    );
     let deadline = Instant::now() + args.timeout;
     let mut follower = Follower::new(client, &request);
     let mut last_line = None;
+    // The loop returns when the certificate is issued or the time is up. It breaks, with the
+    // reason, when the request can no longer succeed.
     let refusal = loop {
         let is_pending = request.spec.approval == AccessApproval::Pending;
-        let state = ready(request.status.as_ref())
+        let reason_and_message = ready(request.status.as_ref())
             .map(|condition| (condition.reason.as_str(), condition.message.clone()));
-        let line = match state {
+        let line = match reason_and_message {
             Some((reason::ISSUED, _)) => {
                 let config = access::talosconfig(&request, key)?;
-                let written = args.issue.deliver(&config, None, screen);
+                let written = args.issue.save_or_print(&config, None, screen);
                 let again = format!("talosconfig --request {name} --file FILE");
                 let again = ichor_command(&again, namespace);
                 let outcome =

@@ -36,7 +36,7 @@ Run the command again after a failure, or to adopt machines that were blocked.";
 Exit codes: 0 adopted, 1 refused or failed, 2 wrong usage, 3 some machines are blocked, or the plan was not confirmed.")]
 pub struct AdoptArgs {
     /// Name of the TalosCluster.
-    #[arg(long, value_name = "NAME", value_parser = cluster_name)]
+    #[arg(long, value_name = "NAME", value_parser = parse_cluster_name)]
     pub cluster: String,
     /// Talosconfig with the role os:admin [default: $TALOSCONFIG, then ~/.talos/config; with --add-machine, the cluster's stored secrets].
     #[arg(long, value_name = "FILE")]
@@ -88,7 +88,7 @@ pub struct AdoptArgs {
 }
 
 /// Parses the name of the cluster. The name is used as a label value, which limits its length.
-fn cluster_name(text: &str) -> Result<String, String> {
+fn parse_cluster_name(text: &str) -> Result<String, String> {
     const MAX: usize = 63;
     if text.len() > MAX {
         return Err(format!("it may have at most {MAX} characters"));

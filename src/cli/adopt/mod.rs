@@ -32,72 +32,74 @@ use std::net::{IpAddr, SocketAddr};
 struct ApiServer {
     client: Client,
     /// The root CAs of the API server, in DER.
-    roots: Vec<Vec<u8>>,
+    root_cas: Vec<Vec<u8>>,
 }
 
 /// Runs the command.
 pub async fn run(args: &AdoptArgs) -> anyhow::Result<Outcome> {
-    // A blocked `--add-machine` prints a patch on standard output.
-    let mut screen = Screen::new(args.add_machine.is_some());
+    // If `--add-machine` cannot adopt the machine, the command prints the missing patch on standard
+    // output, for a pipe to kubectl.
+    let mut screen = Screen::on_stderr_if(args.add_machine.is_some());
     let server = connect(args, &mut screen).await?;
     let kubernetes = server.as_ref().map(|server| Kubernetes {
         client: &server.client,
-        roots: &server.roots,
+        roots: &server.root_cas,
     });
     let client = server.as_ref().map(|server| &server.client);
-    let (files, unread) = match &args.patches {
+    let (patch_files, unreadable_notes) = match &args.patches {
         Some(folder) => adopt::read_patches(folder)?,
         None => (Vec::new(), Vec::new()),
     };
-    let request = request(args, client, files).await?;
+    let request = build_request(args, client, patch_files).await?;
     screen.show_spinner("reading the machines");
     let adoption = Box::pin(adopt::plan(kubernetes, &dialer(), &request)).await;
     screen.clear_spinner();
     let mut adoption = adoption?;
-    adoption.plan.notes.extend(unread);
+    adoption.plan.notes.extend(unreadable_notes);
     if args.observe {
-        observe(&mut adoption.plan)?;
+        set_warn_only(&mut adoption.plan)?;
     }
     if adoption.plan.machines.is_empty() {
         return report_unchanged(args, &adoption.plan, &mut screen);
     }
-    screen.print(&report::plan(&adoption))?;
+    screen.print(&report::describe_plan(&adoption))?;
     if let Some(folder) = &args.output_dir {
         let files = adopt::write_files(folder, &adoption)?;
-        screen.print(&report::files(folder, &files))?;
+        screen.print(&report::list_files(folder, &files))?;
         let errors = Box::pin(adopt::errors_in(&files, &adoption)).await?;
         anyhow::ensure!(
             errors.is_empty(),
             "the files are written, but admission would refuse them. Correct them before you commit:\n{}",
             errors.join("\n")
         );
-        return Ok(outcome(&adoption.plan));
+        return Ok(outcome_of(&adoption.plan));
     }
     if let Some(client) = client
         && !args.dry_run
     {
-        return Box::pin(write(args, client, adoption, &mut screen)).await;
+        return Box::pin(confirm_and_write(args, client, adoption, &mut screen)).await;
     }
     let text = "this was a dry run; nothing was written";
     screen.print(&[Line::step(Label::Done, text)])?;
-    Ok(outcome(&adoption.plan))
+    Ok(outcome_of(&adoption.plan))
 }
 
-/// Keeps Ichor from changing the configurations of the machines.
-fn observe(plan: &mut Plan) -> anyhow::Result<()> {
+/// Sets `driftPolicy: warnOnly` for `--observe`, so that Ichor changes no machine's configuration.
+/// Fails if Ichor already manages the cluster with another policy.
+fn set_warn_only(plan: &mut Plan) -> anyhow::Result<()> {
     let policy = &mut plan.cluster.spec.drift_policy;
     anyhow::ensure!(
         plan.takes_over || *policy == Some(DriftPolicy::WarnOnly),
         "Ichor manages this cluster already, so --observe has no effect. Set spec.driftPolicy of the TalosCluster to warnOnly"
     );
     *policy = Some(DriftPolicy::WarnOnly);
-    plan.notes.push(report::OBSERVING.to_owned());
+    plan.notes.push(report::OBSERVE_NOTE.to_owned());
     Ok(())
 }
 
 /// Asks for a confirmation, creates the objects, and waits until the controller has compared the
 /// machines with them.
-async fn write(
+async fn confirm_and_write(
     args: &AdoptArgs,
     client: &Client,
     adoption: Adoption,
@@ -140,7 +142,7 @@ async fn write(
         );
         screen.print(&[Line::step(Label::Warning, text)])?;
     }
-    screen.print(&report::written(&plan))?;
+    screen.print(&report::describe_result(&plan))?;
     if args.add_machine.is_some() {
         for machine in &plan.machines {
             let object = documents([manifest(&machine.object)])?;
@@ -148,12 +150,15 @@ async fn write(
             screen.print(&[Line::Plain(text)])?;
         }
     }
-    Ok(outcome(&plan))
+    Ok(outcome_of(&plan))
 }
 
-/// Reports a plan that adopts no machine, because each machine is already known or is blocked.
+/// Reports a plan that adopts no machine, because each machine is already adopted or is blocked.
 fn report_unchanged(args: &AdoptArgs, plan: &Plan, screen: &mut Screen) -> anyhow::Result<Outcome> {
-    screen.print(&report::unchanged(plan, args.add_machine.is_some()))?;
+    screen.print(&report::describe_unchanged(
+        plan,
+        args.add_machine.is_some(),
+    ))?;
     if let Some(folder) = &args.output_dir
         && !plan.known.is_empty()
     {
@@ -177,10 +182,11 @@ fn report_unchanged(args: &AdoptArgs, plan: &Plan, screen: &mut Screen) -> anyho
             output::write(&documents([patch])?)?;
         }
     }
-    Ok(outcome(plan))
+    Ok(outcome_of(plan))
 }
 
-fn outcome(plan: &Plan) -> Outcome {
+/// Returns `Done` if no machine is blocked, `Failed` if all are, and otherwise `Waiting`.
+fn outcome_of(plan: &Plan) -> Outcome {
     if plan.blocked.is_empty() {
         Outcome::Done
     } else if plan.machines.is_empty() && plan.known.is_empty() {
@@ -201,8 +207,8 @@ async fn connect(args: &AdoptArgs, screen: &mut Screen) -> anyhow::Result<Option
         let config = api_server::config(flags.kubeconfig.as_deref(), context).await?;
         let client = flags.client(context).await?;
         adopt::check_installed(&client, &flags.namespace).await?;
-        let roots = config.root_cert.unwrap_or_default();
-        anyhow::Ok(ApiServer { client, roots })
+        let root_cas = config.root_cert.unwrap_or_default();
+        anyhow::Ok(ApiServer { client, root_cas })
     };
     let is_optional = args.add_machine.is_none() && (args.dry_run || args.output_dir.is_some());
     match connected.await {
@@ -218,7 +224,7 @@ async fn connect(args: &AdoptArgs, screen: &mut Screen) -> anyhow::Result<Option
 
 /// Builds the request from the flags, which decide where the credential and the addresses of the
 /// machines come from.
-async fn request(
+async fn build_request(
     args: &AdoptArgs,
     client: Option<&Client>,
     files: Vec<OwnFile>,
@@ -230,11 +236,13 @@ async fn request(
         .transpose()?;
     let (credential, members) = match (args.add_machine, client, bundle.as_deref()) {
         (Some(address), Some(client), _) if args.talosconfig.is_none() => (
-            stored_credential(args, client).await?,
+            credential_from_stored_bundle(args, client).await?,
             Members::Add(address),
         ),
-        (None, _, Some(bundle)) if !uses_talosconfig(args) => from_bundle(args, bundle)?,
-        (_, _, bundle) => from_talosconfig(args, bundle).await?,
+        (None, _, Some(bundle)) if !reads_talosconfig_despite_bundle(args) => {
+            credential_and_members_from_bundle(args, bundle)?
+        }
+        (_, _, bundle) => credential_and_members_from_talosconfig(args, bundle).await?,
     };
     Ok(Request {
         files,
@@ -249,7 +257,10 @@ async fn request(
 }
 
 /// Returns a credential from the stored secrets bundle of a cluster that Ichor already has.
-async fn stored_credential(args: &AdoptArgs, client: &Client) -> anyhow::Result<Credential> {
+async fn credential_from_stored_bundle(
+    args: &AdoptArgs,
+    client: &Client,
+) -> anyhow::Result<Credential> {
     let clusters: Api<TalosCluster> = Api::namespaced(client.clone(), &args.connect.namespace);
     let cluster = bounded("reading the cluster", clusters.get_opt(&args.cluster))
         .await?
@@ -260,12 +271,16 @@ async fn stored_credential(args: &AdoptArgs, client: &Client) -> anyhow::Result<
 
 /// Whether a talosconfig is read although `--bundle` is set. A talosconfig that the user has named
 /// is always read. The default talosconfig is only read for its addresses, if `--nodes` is missing.
-fn uses_talosconfig(args: &AdoptArgs) -> bool {
+fn reads_talosconfig_despite_bundle(args: &AdoptArgs) -> bool {
     let is_named = args.talosconfig.is_some() || args.context.is_some();
     is_named || (args.nodes.is_empty() && default_talosconfig().is_ok_and(|path| path.exists()))
 }
 
-fn from_bundle(args: &AdoptArgs, bundle: &str) -> anyhow::Result<(Credential, Members)> {
+/// Creates a credential from the secrets bundle. The search for machines starts at `--nodes`.
+fn credential_and_members_from_bundle(
+    args: &AdoptArgs,
+    bundle: &str,
+) -> anyhow::Result<(Credential, Members)> {
     anyhow::ensure!(
         !args.nodes.is_empty(),
         "there is no talosconfig with addresses; name a control plane with --nodes"
@@ -278,7 +293,9 @@ fn from_bundle(args: &AdoptArgs, bundle: &str) -> anyhow::Result<(Credential, Me
     Ok((credential, members))
 }
 
-async fn from_talosconfig(
+/// Takes the credential from the talosconfig, or from `bundle` if the talosconfig has expired. The
+/// search for machines starts at `--nodes`, or else at the addresses in the talosconfig.
+async fn credential_and_members_from_talosconfig(
     args: &AdoptArgs,
     bundle: Option<&str>,
 ) -> anyhow::Result<(Credential, Members)> {
@@ -299,7 +316,7 @@ async fn from_talosconfig(
     if args.nodes.is_empty() {
         let hosts = [talosconfig.endpoints(context)?, talosconfig.nodes(context)?];
         for host in hosts.concat() {
-            endpoints.extend(resolve(&host).await?);
+            endpoints.extend(resolve_host(&host).await?);
         }
     }
     let nodes = args.nodes.clone();
@@ -308,7 +325,7 @@ async fn from_talosconfig(
 
 /// Returns the addresses of a host in a talosconfig. A port in `host` is ignored
 /// [dial-only-port-50000].
-async fn resolve(host: &str) -> anyhow::Result<Vec<IpAddr>> {
+async fn resolve_host(host: &str) -> anyhow::Result<Vec<IpAddr>> {
     let address = host.parse::<SocketAddr>().map(|socket| socket.ip());
     if let Ok(address) = address.or_else(|_| host.parse()) {
         return Ok(vec![address]);

@@ -13,12 +13,12 @@ use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 
 /// The note that explains what Ichor still does for a cluster that is adopted with `--observe`.
-pub(super) const OBSERVING: &str = "with driftPolicy: warnOnly, Ichor changes the configuration of no running machine, also not for a patch. It still \
+pub(super) const OBSERVE_NOTE: &str = "with driftPolicy: warnOnly, Ichor changes the configuration of no running machine, also not for a patch. It still \
     stores the keys, reads the machines, and sets declared labels and taints on Nodes. It also carries out what you request or switch on: operations, \
     backups, policies and the installation of approved machines. To let it manage configurations, remove spec.driftPolicy";
 
 /// Describes the cluster, the machines and the patches that the adoption would create.
-pub(super) fn plan(adoption: &Adoption) -> Vec<Line> {
+pub(super) fn describe_plan(adoption: &Adoption) -> Vec<Line> {
     let plan = &adoption.plan;
     let mut lines = vec![String::new()];
     lines.extend(cluster_rows(adoption).iter().flat_map(Row::lines));
@@ -56,12 +56,12 @@ pub(super) fn plan(adoption: &Adoption) -> Vec<Line> {
     }
     lines.push(String::new());
     let mut lines: Vec<_> = lines.into_iter().map(Line::Plain).collect();
-    lines.extend(notes(plan).chain(blocked(plan)));
+    lines.extend(note_lines(plan).chain(blocked_lines(plan)));
     lines
 }
 
 /// Describes the result after the objects were created.
-pub(super) fn written(plan: &Plan) -> Vec<Line> {
+pub(super) fn describe_result(plan: &Plan) -> Vec<Line> {
     let name = plan.cluster.name_any();
     let namespace = plan.cluster.namespace().unwrap_or_default();
     let verb = if plan.cluster.is_managed() {
@@ -71,7 +71,7 @@ pub(super) fn written(plan: &Plan) -> Vec<Line> {
     };
     let count = machine_count(plan.machines.len() + plan.known.len());
     let text = format!("Ichor {verb} {count} of cluster {name}; no machine was changed");
-    let mut lines: Vec<_> = blocked(plan).collect();
+    let mut lines: Vec<_> = blocked_lines(plan).collect();
     lines.push(Line::step(Label::Done, text));
     if !plan.blocked.is_empty() {
         let count = machine_count(plan.blocked.len());
@@ -83,12 +83,12 @@ pub(super) fn written(plan: &Plan) -> Vec<Line> {
     lines
 }
 
-/// Describes a plan that adopts no machine. The remedies for blocked machines are not wrapped,
-/// because they contain commands.
-pub(super) fn unchanged(plan: &Plan, with_remedies: bool) -> Vec<Line> {
+/// Describes a plan that adopts no machine. `with_remedies` adds how to unblock each blocked
+/// machine. The remedies are not wrapped, because they contain commands.
+pub(super) fn describe_unchanged(plan: &Plan, with_remedies: bool) -> Vec<Line> {
     let name = plan.cluster.name_any();
     let namespace = plan.cluster.namespace().unwrap_or_default();
-    let mut lines: Vec<_> = notes(plan).chain(blocked(plan)).collect();
+    let mut lines: Vec<_> = note_lines(plan).chain(blocked_lines(plan)).collect();
     if with_remedies {
         let remedies = plan
             .blocked
@@ -105,7 +105,7 @@ pub(super) fn unchanged(plan: &Plan, with_remedies: bool) -> Vec<Line> {
 }
 
 /// Lists the files that `--output-dir` has written, and says how to use them.
-pub(super) fn files(folder: &Path, files: &[PathBuf]) -> Vec<Line> {
+pub(super) fn list_files(folder: &Path, files: &[PathBuf]) -> Vec<Line> {
     let files = files
         .iter()
         .map(|path| format!("  {}", path.display()))
@@ -123,10 +123,11 @@ pub(super) fn files(folder: &Path, files: &[PathBuf]) -> Vec<Line> {
 fn cluster_rows(adoption: &Adoption) -> Vec<Row> {
     let cluster = &adoption.plan.cluster;
     let spec = &cluster.spec;
-    let place = format!("{} at {}", cluster.name_any(), visible(&spec.endpoint));
-    let mut all = vec![rows::row("cluster", place)];
+    let name_and_endpoint = format!("{} at {}", cluster.name_any(), visible(&spec.endpoint));
+    let mut summary = vec![rows::row("cluster", name_and_endpoint)];
+    // If Ichor already manages the cluster, the TalosCluster and its settings do not change.
     if !adoption.plan.takes_over {
-        return all;
+        return summary;
     }
     let versions = format!(
         "Talos {}, Kubernetes {}, contract {}",
@@ -143,14 +144,14 @@ fn cluster_rows(adoption: &Adoption) -> Vec<Row> {
         AccessMode::OwnCluster => "self: Ichor runs in this cluster",
         AccessMode::Bundle => "bundle: Ichor uses the endpoint",
     };
-    all.push(rows::row("versions", visible(&versions)));
+    summary.push(rows::row("versions", visible(&versions)));
     if let Some(image) = &spec.install_image {
         let text = format!("{}, for new machines", visible(image));
-        all.push(rows::row("installer", text));
+        summary.push(rows::row("installer", text));
     }
-    all.push(rows::row("secrets", secret));
-    all.push(rows::row("access", access.to_owned()));
-    all
+    summary.push(rows::row("secrets", secret));
+    summary.push(rows::row("access", access.to_owned()));
+    summary
 }
 
 fn machine_line(machine: &Adopted, width: usize) -> String {
@@ -173,20 +174,21 @@ fn patch_lines(patch: &Derived, names: &HashMap<String, &String>) -> Vec<String>
         None => "all machines".to_owned(),
         Some(Some(MachineRole::ControlPlane)) => "control planes".to_owned(),
         Some(Some(MachineRole::Worker)) => "workers".to_owned(),
+        // A target without a role names its machines.
         Some(None) => {
-            let known: Vec<_> = patch
+            let machine_names: Vec<_> = patch
                 .machines
                 .iter()
                 .filter_map(|uuid| names.get(uuid))
                 .map(|name| (*name).clone())
                 .collect();
-            listed(&known)
+            listed(&machine_names)
         }
     };
-    let stored = patch.secret.as_ref().map_or_else(String::new, |secret| {
+    let secret_note = patch.secret.as_ref().map_or_else(String::new, |secret| {
         visible(&format!(", in a Secret because {}", secret.reason))
     });
-    let head = format!("  {}: for {targets}{stored}", patch.object.name_any());
+    let head = format!("  {}: for {targets}{secret_note}", patch.object.name_any());
     let paths = rows::list("", patch.paths.iter().map(|path| visible(path)))
         .values
         .into_iter()
@@ -194,13 +196,13 @@ fn patch_lines(patch: &Derived, names: &HashMap<String, &String>) -> Vec<String>
     std::iter::once(head).chain(paths).collect()
 }
 
-fn notes(plan: &Plan) -> impl Iterator<Item = Line> {
+fn note_lines(plan: &Plan) -> impl Iterator<Item = Line> {
     plan.notes
         .iter()
         .map(|note| Line::step(Label::Warning, visible(note)))
 }
 
-fn blocked(plan: &Plan) -> impl Iterator<Item = Line> {
+fn blocked_lines(plan: &Plan) -> impl Iterator<Item = Line> {
     plan.blocked
         .iter()
         .map(|machine| Line::step(Label::Blocked, visible(&machine.to_string())))

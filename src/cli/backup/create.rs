@@ -106,19 +106,19 @@ struct WaitArgs {
 
 impl CreateArgs {
     /// Builds the TalosEtcdBackup that the flags describe.
-    fn backup(&self, cluster: &str) -> Result<TalosEtcdBackup> {
+    fn build_backup(&self, cluster: &str) -> Result<TalosEtcdBackup> {
         let ca_bundle = self
             .ca_file
             .as_deref()
             .map(|path| file::input(path, "CA"))
             .transpose()?;
-        let has_key =
+        let has_private_key =
             |text: &String| text.contains("PRIVATE KEY") || text.contains("AGE-SECRET-KEY-");
         anyhow::ensure!(
-            !ca_bundle.as_ref().is_some_and(has_key),
+            !ca_bundle.as_ref().is_some_and(has_private_key),
             "--ca-file has a private key, which would be stored in the object; give only the certificates"
         );
-        let wanted = NewBackup {
+        let new_backup = NewBackup {
             cluster: cluster.to_owned(),
             bucket: self.to.clone().zip(self.credentials_secret.clone()),
             region: crate::cli::snapshot_flags::region(self.region.as_deref()),
@@ -132,7 +132,7 @@ impl CreateArgs {
                 max_age: self.max_age.map(format_duration),
             },
         };
-        wanted
+        new_backup
             .build(&self.name, self.wait.kube.namespace())
             .map_err(|why| anyhow::anyhow!("--recipient {why}"))
     }
@@ -141,8 +141,8 @@ impl CreateArgs {
 /// Creates a TalosEtcdBackup, and takes its first snapshot to show whether the backup works.
 pub async fn create(args: &CreateArgs) -> Result<Outcome> {
     let kube = &args.wait.kube;
-    let mut screen = Screen::new(args.output.is_some());
-    let mut report = |backup: &TalosEtcdBackup| match args.output {
+    let mut screen = Screen::on_stderr_if(args.output.is_some());
+    let mut print_created = |backup: &TalosEtcdBackup| match args.output {
         Some(format) => output::print(backup, format),
         None => {
             let text = format!("{} created{}", resource_name(backup), args.dry_run.suffix());
@@ -150,38 +150,38 @@ pub async fn create(args: &CreateArgs) -> Result<Outcome> {
         }
     };
     if args.dry_run == DryRun::Client {
-        let backup = args.backup(args.cluster.as_deref().unwrap_or_default())?;
+        let backup = args.build_backup(args.cluster.as_deref().unwrap_or_default())?;
         check_object(&backup).await?;
-        report(&backup)?;
+        print_created(&backup)?;
         return Ok(Outcome::Done);
     }
     let client = kube.client().await?;
     let cluster = find_cluster(&client, kube.namespace(), args.cluster.as_deref()).await?;
     let backup = object::create(
         &client,
-        &args.backup(&cluster.name_any())?,
+        &args.build_backup(&cluster.name_any())?,
         args.dry_run == DryRun::Server,
     )
     .await?;
-    report(&backup)?;
+    print_created(&backup)?;
     if args.dry_run == DryRun::Server {
         return Ok(Outcome::Done);
     }
-    let edit = format!(
+    let edit_command = format!(
         "kubectl edit talosetcdbackup {} -n {}",
         args.name,
         kube.namespace()
     );
     take_snapshot(&client, &backup, &args.wait, screen)
         .await
-        .with_context(|| format!("the backup was created, but does not work yet ({edit})"))
+        .with_context(|| format!("the backup was created, but does not work yet ({edit_command})"))
 }
 
 /// Takes a snapshot for an existing backup, outside its schedule.
 pub async fn now(args: &NowArgs) -> Result<Outcome> {
     let client = args.wait.kube.client().await?;
     let backup = find_backup_or_only(&client, args.wait.kube.namespace(), &args.name).await?;
-    take_snapshot(&client, &backup, &args.wait, Screen::new(false)).await
+    take_snapshot(&client, &backup, &args.wait, Screen::on_stdout()).await
 }
 
 /// Requests a snapshot from the controller, and waits for it until `--timeout` has passed.
@@ -196,13 +196,15 @@ async fn take_snapshot(
     let taken = tokio::time::timeout(args.timeout, requested_snapshot(client, requested)).await;
     screen.clear_spinner();
     let Ok(taken) = taken else {
-        let list = ichor_command(
+        let list_command = ichor_command(
             &format!("backup list {}", backup.name_any()),
             args.kube.namespace(),
         );
         screen.print_last(&[Line::step(
             Label::Wait,
-            format!("--timeout has passed, and the request stays. To see the result: {list}"),
+            format!(
+                "--timeout has passed, and the request stays. To see the result: {list_command}"
+            ),
         )]);
         return Ok(Outcome::Continues);
     };
@@ -246,7 +248,7 @@ mod tests {
         assert!(parse_max_age("3m").is_err_and(|why| why.contains("90d")));
         for (flag, want) in [("90m", "1h30m"), ("60m", "1h"), ("2h0.5s", "2h1s")] {
             let backup = parse(&format!("--max-age {flag}"))
-                .backup("prod")
+                .build_backup("prod")
                 .expect("a backup");
             let age = backup
                 .spec

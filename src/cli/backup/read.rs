@@ -1,5 +1,5 @@
 //! `ichor backup list`, `download` and `verify`: the commands that read snapshots. They change
-//! nothing in a store or a cluster.
+//! neither the stored snapshots nor a cluster.
 
 use super::source::{SnapshotArgs, SourceArgs};
 use crate::actions::api::object;
@@ -58,7 +58,7 @@ pub struct DownloadArgs {
 pub async fn list(args: &ListArgs) -> Result<Outcome> {
     let kube = &args.list.kube;
     let format = args.list.output.object_format();
-    let backups = match (args.source.location()?, &args.source.name) {
+    let backups_to_check = match (args.source.location()?, &args.source.name) {
         (Some(location), _) => {
             let files = Source::at(&location)?.list().await?;
             print_snapshots(files.iter().map(snapshot_of).collect(), format)?;
@@ -74,12 +74,12 @@ pub async fn list(args: &ListArgs) -> Result<Outcome> {
             read_backups(kube, args.cluster.as_deref()).await?
         }
     };
-    print_warnings(&backups);
+    print_warnings(&backups_to_check);
     Ok(Outcome::Done)
 }
 
-/// Returns the record of a snapshot in a store. For a file without a record, only the name and the
-/// time are known.
+/// Returns the details that Ichor has stored beside a snapshot file. If there are none, for example
+/// because another program has stored the file, only the name and the time are known.
 fn snapshot_of(file: &File) -> Snapshot {
     file.record.clone().unwrap_or_else(|| Snapshot {
         name: file.name.clone(),
@@ -115,7 +115,7 @@ fn print_snapshots(snapshots: Vec<Snapshot>, format: Option<OutputFormat>) -> Re
         None => {
             let columns = ["Snapshot", "Time", "Size", "Talos", "Kubernetes"];
             let table = Table::new(columns, snapshots.into_iter().map(snapshot_row));
-            output::write(&(table.lines(false).join("\n") + "\n"))
+            output::write(&(table.lines().join("\n") + "\n"))
         }
     }
 }
@@ -141,7 +141,7 @@ fn print_warnings(backups: &[TalosEtcdBackup]) {
         warnings(backup)
             .map(|warning| Line::step(Label::Warning, format!("{}: {warning}", backup.name_any())))
     });
-    Screen::new(true).print_last(&lines.collect::<Vec<_>>());
+    Screen::on_stderr().print_last(&lines.collect::<Vec<_>>());
 }
 
 /// Reads a whole snapshot to check that it is intact. If a secrets bundle is stored with the
@@ -149,7 +149,7 @@ fn print_warnings(backups: &[TalosEtcdBackup]) {
 pub async fn verify(args: &VerifyArgs) -> Result<Outcome> {
     let mut snapshot = args.snapshot.find(&args.kube).await?;
     let objects = Saved::text_of(&snapshot).await?;
-    // Ichor stores the objects with every encrypted snapshot.
+    // Beside every encrypted snapshot, Ichor stores the secrets bundle and the cluster's objects.
     let expects_objects = snapshot
         .record
         .as_ref()
@@ -159,6 +159,7 @@ pub async fn verify(args: &VerifyArgs) -> Result<Outcome> {
         "the file with the secrets bundle and the objects of {} is missing; take another snapshot",
         snapshot.name
     );
+    // With an owner, `read` also checks that the snapshot belongs to the cluster of the bundle.
     snapshot.owner = objects
         .map(|text| Saved::parse(&[text], None, None)?.owner())
         .transpose()?;
@@ -174,7 +175,7 @@ pub async fn verify(args: &VerifyArgs) -> Result<Outcome> {
         in_units(content.size),
         content.hash
     );
-    Screen::new(false).print(&[Line::step(Label::Done, text)])?;
+    Screen::on_stdout().print(&[Line::step(Label::Done, text)])?;
     Ok(Outcome::Done)
 }
 
@@ -192,8 +193,8 @@ pub async fn download(args: &DownloadArgs) -> Result<Outcome> {
         "--file and --objects need different files"
     );
     let snapshot = args.verify.snapshot.find(&args.verify.kube).await?;
-    let mut screen = Screen::new(false);
-    let failed = |path: &Path| format!("writing {}", path.display());
+    let mut screen = Screen::on_stdout();
+    let writing_context = |path: &Path| format!("writing {}", path.display());
     if let Some(path) = &args.objects {
         let text = Saved::text_of(&snapshot).await?.with_context(|| {
             format!(
@@ -205,7 +206,7 @@ pub async fn download(args: &DownloadArgs) -> Result<Outcome> {
             .ok()
             .context("the objects are not JSON")?;
         let pretty = serde_json::to_string_pretty(&json)?;
-        write_private(path, &pretty).with_context(|| failed(path))?;
+        write_private(path, &pretty).with_context(|| writing_context(path))?;
         screen.print(&[Line::step(
             Label::Done,
             format!("the objects of {} are in {}", snapshot.name, path.display()),
@@ -217,9 +218,11 @@ pub async fn download(args: &DownloadArgs) -> Result<Outcome> {
             .filter(|parent| !parent.as_os_str().is_empty())
             .unwrap_or(Path::new("."));
         // Download into a temporary file, so that `path` only ever holds a verified snapshot.
-        let file = tempfile::NamedTempFile::new_in(folder).with_context(|| failed(path))?;
+        let file =
+            tempfile::NamedTempFile::new_in(folder).with_context(|| writing_context(path))?;
         snapshot.read(file.reopen()?).await?;
-        file.persist_noclobber(path).with_context(|| failed(path))?;
+        file.persist_noclobber(path)
+            .with_context(|| writing_context(path))?;
         screen.print(&[Line::step(
             Label::Done,
             format!("{} is in {}", snapshot.name, path.display()),

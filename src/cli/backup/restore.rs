@@ -12,7 +12,7 @@ use crate::actions::text::rows::{self, row, visible};
 use crate::actions::view::plan::Plan;
 use crate::cli::answers::Answers;
 use crate::cli::connect::dialer;
-use crate::cli::init::{self, Assigned, assigned, assigned_fingerprint};
+use crate::cli::init::{self, MachineValue, parse_machine_fingerprint, parse_machine_value};
 use crate::cli::machine::Dialogue;
 use crate::cli::operation::{self, EXIT_CODES, StartArgs};
 use crate::cli::outcome::Outcome;
@@ -37,7 +37,7 @@ runs, and when that cluster is lost. A machine in maintenance mode takes the pla
 command stops, run it again with the same flags, and it continues.";
 
 /// The heading in the help text for the flags that only apply with `--from`.
-const DIRECT: &str = "With --from";
+const FROM_HEADING: &str = "With --from";
 
 /// Arguments of `ichor backup restore`.
 #[derive(Debug, clap::Args)]
@@ -49,34 +49,34 @@ pub struct RestoreArgs {
     #[arg(long)]
     yes: bool,
     /// Addresses of the control planes to restore, old or new [default: those in the objects].
-    #[arg(long, value_name = "ADDRESS,...", value_delimiter = ',', conflicts_with = "name", help_heading = DIRECT)]
+    #[arg(long, value_name = "ADDRESS,...", value_delimiter = ',', conflicts_with = "name", help_heading = FROM_HEADING)]
     control_planes: Vec<NodeAddress>,
     /// Addresses of workers that are not in the objects, to restart their kubelets.
-    #[arg(long, value_name = "ADDRESS,...", value_delimiter = ',', conflicts_with = "name", help_heading = DIRECT)]
+    #[arg(long, value_name = "ADDRESS,...", value_delimiter = ',', conflicts_with = "name", help_heading = FROM_HEADING)]
     workers: Vec<NodeAddress>,
     /// File with the secrets bundle, if it is not stored with the snapshot.
-    #[arg(long, value_name = "FILE", conflicts_with = "name", help_heading = DIRECT)]
+    #[arg(long, value_name = "FILE", conflicts_with = "name", help_heading = FROM_HEADING)]
     bundle: Option<PathBuf>,
     /// File with Ichor's objects, instead of those that are stored with the snapshot. May be repeated.
-    #[arg(long, value_name = "FILE", conflicts_with = "name", help_heading = DIRECT)]
+    #[arg(long, value_name = "FILE", conflicts_with = "name", help_heading = FROM_HEADING)]
     objects: Vec<PathBuf>,
     /// Name of the cluster, if the objects have several.
-    #[arg(long, value_name = "NAME", value_parser = names::object, conflicts_with = "name", help_heading = DIRECT)]
+    #[arg(long, value_name = "NAME", value_parser = names::object, conflicts_with = "name", help_heading = FROM_HEADING)]
     cluster: Option<String>,
     /// Disk of a new machine to install Talos on, by its serial number, WWID or path. Required if it has several.
-    #[arg(long, value_name = "ADDRESS=DISK", value_parser = assigned, conflicts_with = "name", help_heading = DIRECT)]
-    disk: Vec<Assigned>,
+    #[arg(long, value_name = "ADDRESS=DISK", value_parser = parse_machine_value, conflicts_with = "name", help_heading = FROM_HEADING)]
+    disk: Vec<MachineValue>,
     /// Link of a new machine for the static address of the lost one. Required if it has several.
-    #[arg(long, value_name = "ADDRESS=LINK", value_parser = assigned, conflicts_with = "name", help_heading = DIRECT)]
-    link: Vec<Assigned>,
+    #[arg(long, value_name = "ADDRESS=LINK", value_parser = parse_machine_value, conflicts_with = "name", help_heading = FROM_HEADING)]
+    link: Vec<MachineValue>,
     /// The whole fingerprint from the console of a new machine, for scripts.
-    #[arg(long, value_name = "ADDRESS=FINGERPRINT", value_parser = assigned_fingerprint, conflicts_with = "name", help_heading = DIRECT)]
-    fingerprint: Vec<Assigned>,
+    #[arg(long, value_name = "ADDRESS=FINGERPRINT", value_parser = parse_machine_fingerprint, conflicts_with = "name", help_heading = FROM_HEADING)]
+    fingerprint: Vec<MachineValue>,
     /// Folder for the progress and a copy of the snapshot [default: ichor-restore].
-    #[arg(long, value_name = "FOLDER", conflicts_with = "name", help_heading = DIRECT)]
+    #[arg(long, value_name = "FOLDER", conflicts_with = "name", help_heading = FROM_HEADING)]
     state_dir: Option<PathBuf>,
     /// Run the step again that has failed in an earlier run.
-    #[arg(long, conflicts_with = "name", help_heading = DIRECT)]
+    #[arg(long, conflicts_with = "name", help_heading = FROM_HEADING)]
     retry: bool,
     #[command(flatten)]
     start: StartArgs,
@@ -94,25 +94,25 @@ pub async fn restore(args: &RestoreArgs) -> Result<Outcome> {
 /// controller can decrypt the snapshot.
 async fn restore_by_operation(args: &RestoreArgs) -> Result<Outcome> {
     let kube = &args.start.watch.end.kube;
-    let (identity, identities) = args.snapshot.identities()?;
+    let (identity, identities) = args.snapshot.read_identities()?;
     let client = kube.client().await?;
     let namespace = kube.namespace();
     let backup_name = args.snapshot.source.name.as_deref().unwrap_or_default();
     let backup = find_backup(&client, namespace, backup_name).await?;
     let secret_name = identity.as_ref().map(|_| random_name("restore-identity-"));
-    let named = args.snapshot.snapshot.as_deref();
-    let mut plan = Plan::restore_from(&backup, named, secret_name.as_deref())
+    let snapshot_name = args.snapshot.snapshot.as_deref();
+    let mut plan = Plan::restore_from(&backup, snapshot_name, secret_name.as_deref())
         .map_err(anyhow::Error::msg)?
         .unless(args.yes);
     // `confirm` tries the operation as a dry run, and admission rejects a reference to a Secret
-    // that does not exist. The Secret is only created after the confirmation, so the plan goes
-    // without the reference.
-    let mut with_identity = plan.operation.clone();
+    // that does not exist. The Secret is only created after the confirmation, so the plan is
+    // confirmed without the reference, and a copy of the operation keeps it.
+    let mut operation_with_secret = plan.operation.clone();
     if let Some(restore) = &mut plan.operation.spec.etcd_restore {
         restore.identity_secret_ref = None;
     }
-    let mut screen = Screen::new(args.start.watch.end.output.is_some());
-    if let Some(warning) = try_restore(&client, &backup, named, identities).await? {
+    let mut screen = Screen::on_stderr_if(args.start.watch.end.output.is_some());
+    if let Some(warning) = try_restore(&client, &backup, snapshot_name, identities).await? {
         screen.print(&[Line::step(Label::Warning, warning)])?;
     }
     if let Some(outcome) = Box::pin(operation::confirm(
@@ -125,7 +125,8 @@ async fn restore_by_operation(args: &RestoreArgs) -> Result<Outcome> {
     {
         return Ok(outcome);
     }
-    with_identity
+    // The copy also needs the data loss that the user has just confirmed.
+    operation_with_secret
         .spec
         .confirm_data_loss
         .clone_from(&plan.operation.spec.confirm_data_loss);
@@ -139,32 +140,34 @@ async fn restore_by_operation(args: &RestoreArgs) -> Result<Outcome> {
     };
     secret.metadata.name = secret_name;
     secret.metadata.namespace = Some(namespace.to_owned());
-    let mut stored = StoredSecret::planned(&client, &secret, "identity");
-    stored.create(&secret).await?;
-    let removal = format!(
+    let mut identity_secret = StoredSecret::planned(&client, &secret, "identity");
+    identity_secret.create(&secret).await?;
+    let removal_hint = format!(
         "Secret {0} holds your identity. After the restore, delete it: kubectl delete secret {0} -n {namespace}",
-        stored.name
+        identity_secret.name
     );
-    screen.print(&[Line::step(Label::Warning, removal)])?;
-    let created = operation::create(&client, &with_identity, &mut screen).await?;
-    // The owner only adds automatic cleanup. A failure is ignored, because the user already has the
-    // command that deletes the Secret.
-    stored.set_owner(&created).await.ok();
+    screen.print(&[Line::step(Label::Warning, removal_hint)])?;
+    let created = operation::create(&client, &operation_with_secret, &mut screen).await?;
+    // With the operation as its owner, the Secret is deleted together with the operation. A failure
+    // is ignored, because the user already has the command that deletes the Secret.
+    identity_secret.set_owner(&created).await.ok();
     let outcome = operation::go_on(&client, created, &args.start.watch, screen).await?;
-    if outcome == Outcome::Done && args.start.watch.watch && stored.delete().await.is_ok() {
-        Screen::new(args.start.watch.end.output.is_some()).print(&[Line::step(
+    if outcome == Outcome::Done && args.start.watch.watch && identity_secret.delete().await.is_ok()
+    {
+        Screen::on_stderr_if(args.start.watch.end.output.is_some()).print(&[Line::step(
             Label::Done,
-            format!("Secret {} was deleted", stored.name),
+            format!("Secret {} was deleted", identity_secret.name),
         )])?;
     }
     Ok(outcome)
 }
 
 fn recovery_request(args: &RestoreArgs, location: Location) -> Result<RecoveryRequest> {
+    let (_, identities) = args.snapshot.read_identities()?;
     Ok(RecoveryRequest {
         location,
         snapshot: args.snapshot.snapshot.clone(),
-        identities: args.snapshot.identities()?.1,
+        identities,
         objects: args
             .objects
             .iter()
@@ -197,7 +200,7 @@ async fn restore_directly(args: &RestoreArgs, location: Location) -> Result<Outc
     );
     let request = recovery_request(args, location)?;
     let mut dialogue = Dialogue {
-        screen: Screen::new(false),
+        screen: Screen::on_stdout(),
         answers: Answers::new(),
     };
     dialogue
@@ -207,7 +210,7 @@ async fn restore_directly(args: &RestoreArgs, location: Location) -> Result<Outc
     dialogue.screen.clear_spinner();
     let mut recovery = opened?;
 
-    let plan = direct_plan(&recovery, args.yes);
+    let plan = plan_for_direct_restore(&recovery, args.yes);
     dialogue.screen.print(&operation::about(&plan))?;
     let mut warnings = Box::pin(recovery.data_loss()).await;
     warnings.extend_from_slice(&recovery.unchecked);
@@ -224,7 +227,7 @@ async fn restore_directly(args: &RestoreArgs, location: Location) -> Result<Outc
     }
     for candidate in &recovery.candidates {
         if let Some(outcome) =
-            init::confirm(&args.fingerprint, &args.disk, candidate, &mut dialogue).await?
+            init::confirm_machine(&args.fingerprint, &args.disk, candidate, &mut dialogue).await?
         {
             return Ok(outcome);
         }
@@ -236,8 +239,8 @@ async fn restore_directly(args: &RestoreArgs, location: Location) -> Result<Outc
     screen.print(&[Line::Plain(
         "If this command stops, run it again: etcd may be wiped by then.".to_owned(),
     )])?;
-    let ended = Box::pin(recovery.run(&mut init::reporter(screen))).await;
-    let (result, commands) = match ended {
+    let recovered = Box::pin(recovery.run(&mut init::progress_printer(screen))).await;
+    let (result, follow_up_commands) = match recovered {
         Ok(done) => done,
         Err(InitError::Failed(error)) => return Err(error),
         Err(InitError::Late(text)) => {
@@ -251,12 +254,12 @@ async fn restore_directly(args: &RestoreArgs, location: Location) -> Result<Outc
         }
     };
     let mut lines = vec![Line::step(Label::Done, result)];
-    if !commands.is_empty() {
+    if !follow_up_commands.is_empty() {
         lines.push(Line::Plain(
             "\nIchor's objects still describe the lost machines. When Ichor runs again:".to_owned(),
         ));
         lines.extend(
-            commands
+            follow_up_commands
                 .iter()
                 .map(|command| Line::Plain(format!("  {}", visible(command)))),
         );
@@ -266,8 +269,8 @@ async fn restore_directly(args: &RestoreArgs, location: Location) -> Result<Outc
 }
 
 /// Returns the plan that the user confirms before a restore with `--from`. `--yes` skips the
-/// questions only if every check had a result.
-fn direct_plan(recovery: &Recovery, yes: bool) -> Plan {
+/// questions only if every check of the machines could be made.
+fn plan_for_direct_restore(recovery: &Recovery, yes: bool) -> Plan {
     let (operation, cluster, machines) = recovery.objects();
     let (control_planes, workers): (Vec<_>, Vec<_>) = machines
         .iter()

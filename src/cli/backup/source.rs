@@ -1,9 +1,9 @@
-//! The flags of `ichor backup` that select a store and a snapshot in it.
+//! The flags of `ichor backup` that select a snapshot, and the bucket or folder that stores it.
 
 use crate::access::store::{Identities, Packed};
 use crate::actions::etcd::backup::{Location, Source, find_backup};
 use crate::cli::connect::KubeArgs;
-use crate::cli::snapshot_flags::{identities, location};
+use crate::cli::snapshot_flags::{read_identities, store_location};
 use crate::runtime::names;
 use anyhow::Result;
 use ichor_core::backup::select_snapshot;
@@ -48,29 +48,33 @@ impl SourceArgs {
     pub fn location(&self) -> Result<Option<Location>> {
         self.from
             .as_deref()
-            .map(|from| location(from, self.region.as_deref(), self.ca_file.as_deref()))
+            .map(|from| store_location(from, self.region.as_deref(), self.ca_file.as_deref()))
             .transpose()
     }
 }
 
 impl SnapshotArgs {
     /// Reads the file in `--identity`, and returns its text and the age identities in it.
-    pub fn identities(&self) -> Result<(Option<String>, Identities)> {
-        identities(self.identity.as_deref())
+    pub fn read_identities(&self) -> Result<(Option<String>, Identities)> {
+        read_identities(self.identity.as_deref())
     }
 
     /// Finds the snapshot that a restore with these flags would use.
     pub async fn find(&self, kube: &KubeArgs) -> Result<Packed> {
-        let (_, identities) = self.identities()?;
-        let named = self.snapshot.as_deref();
+        let (_, identities) = self.read_identities()?;
+        let requested_name = self.snapshot.as_deref();
         if let Some(location) = self.source.location()? {
-            return Source::at(&location)?.snapshot(named, identities).await;
+            return Source::at(&location)?
+                .snapshot(requested_name, identities)
+                .await;
         }
         let client = kube.client().await?;
         let name = self.source.name.as_deref().unwrap_or_default();
         let backup = find_backup(&client, kube.namespace(), name).await?;
-        let listed = select_snapshot(&backup, named).map_err(anyhow::Error::msg)?;
-        let snapshot = listed.map(|snapshot| snapshot.name.as_str()).or(named);
+        let from_status = select_snapshot(&backup, requested_name).map_err(anyhow::Error::msg)?;
+        let snapshot = from_status
+            .map(|snapshot| snapshot.name.as_str())
+            .or(requested_name);
         let source = Source::of_backup(&client, &backup).await?;
         source.snapshot(snapshot, identities).await
     }

@@ -21,7 +21,7 @@ pub struct AcceptArgs {
     #[command(flatten)]
     cluster: ClusterName,
     /// Do not ask for the name of the cluster, which must then be on the command line.
-    #[arg(long, requires = scope::NAMED)]
+    #[arg(long, requires = scope::CLUSTER_NAME_GROUP)]
     yes: bool,
     /// Change nothing, and print spec.accept for the file of the TalosCluster.
     #[arg(long, conflicts_with = "yes")]
@@ -53,13 +53,13 @@ pub async fn accept(args: &AcceptArgs) -> anyhow::Result<Outcome> {
             "no machine waits for {setting:?}. To see the other changes, run the command with --print instead of --only"
         );
     }
-    let untested = args.untested_talos.as_ref();
-    if let Some(entry) = untested {
+    let untested_talos_entry = args.untested_talos.as_ref();
+    if let Some(entry) = untested_talos_entry {
         pending = Pending::only(&cluster, entry);
     }
-    let mut screen = Screen::new(args.print);
+    let mut screen = Screen::on_stderr_if(args.print);
     if pending.changes.is_empty() {
-        let text = match untested {
+        let text = match untested_talos_entry {
             Some(entry) => format!("cluster {name} accepts Talos {} already", entry.value),
             None => format!("no machine of cluster {name} is waiting for an acceptance"),
         };
@@ -74,7 +74,7 @@ pub async fn accept(args: &AcceptArgs) -> anyhow::Result<Outcome> {
         screen.print(&[Line::step(Label::Warning, visible(&warning))])?;
     }
     if args.print {
-        Screen::new(false).print(&manifest(&pending))?;
+        Screen::on_stdout().print(&accept_field_as_yaml(&pending))?;
         return Ok(Outcome::Done);
     }
     permission::require::<TalosCluster>(&client, namespace, &["approve", "patch"], Some(name))
@@ -120,7 +120,7 @@ fn describe_changes(cluster: &str, pending: &Pending) -> Vec<Line> {
 }
 
 /// Returns the new `spec.accept` as YAML, for a TalosCluster that is kept in a file.
-fn manifest(pending: &Pending) -> Vec<Line> {
+fn accept_field_as_yaml(pending: &Pending) -> Vec<Line> {
     let entries = pending.accept.iter().map(|entry| format!("  - {entry}"));
     let head = ["spec:", "  accept:"].map(str::to_owned);
     head.into_iter().chain(entries).map(Line::Plain).collect()

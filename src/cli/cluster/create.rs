@@ -46,7 +46,7 @@ pub async fn create(args: &CreateArgs) -> anyhow::Result<Outcome> {
         args.name,
         secret.name_any()
     );
-    let mut screen = Screen::new(true);
+    let mut screen = Screen::on_stderr();
     match (created, interrupts.stop()) {
         (Ok(cluster), None) => report(args, &secret, &cluster)
             .context("the cluster was created, but the output could not be written"),
@@ -68,7 +68,7 @@ pub async fn create(args: &CreateArgs) -> anyhow::Result<Outcome> {
 fn new_secret(args: &CreateArgs) -> anyhow::Result<Secret> {
     let (name, namespace) = (&args.name, args.kube.namespace());
     let Some(path) = &args.bundle else {
-        let mut screen = Screen::new(true);
+        let mut screen = Screen::on_stderr();
         screen.show_spinner("creating the keys of the cluster");
         let created = bundle::create(clock::now());
         screen.clear_spinner();

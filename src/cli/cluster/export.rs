@@ -46,24 +46,24 @@ impl ExportTarget {
 }
 
 /// Writes the export of a cluster.
-pub async fn export(command: &ExportArgs) -> anyhow::Result<Outcome> {
-    let args = &command.target;
-    let client = args.kube.client().await?;
-    let cluster = find_cluster(&client, args.kube.namespace(), args.cluster.given()).await?;
-    let folder = args.folder(&cluster.name_any());
-    if command.for_git {
+pub async fn export(args: &ExportArgs) -> anyhow::Result<Outcome> {
+    let target = &args.target;
+    let client = target.kube.client().await?;
+    let cluster = find_cluster(&client, target.kube.namespace(), target.cluster.given()).await?;
+    let folder = target.folder(&cluster.name_any());
+    if args.for_git {
         let files = Box::pin(for_git(&client, &cluster)).await?.write(&folder)?;
-        Screen::new(false).print(&written_for_git(&files, &folder))?;
+        Screen::on_stdout().print(&describe_git_export(&files, &folder))?;
         return Ok(Outcome::Done);
     }
     let export = Box::pin(Export::read(&client, &cluster, &dialer())).await?;
     export.write(&folder)?;
-    Screen::new(false).print(&written(&export, &folder))?;
+    Screen::on_stdout().print(&describe_export(&export, &folder))?;
     Ok(Outcome::Done)
 }
 
 /// Lists the files that `--for-git` has written, and says how to use them.
-fn written_for_git(files: &[PathBuf], folder: &Path) -> Vec<Line> {
+fn describe_git_export(files: &[PathBuf], folder: &Path) -> Vec<Line> {
     let mut lines = vec![Line::step(Label::Done, "these files have the objects:")];
     for file in files {
         lines.push(Line::Plain(format!("  {}", file.display())));
@@ -78,7 +78,7 @@ fn written_for_git(files: &[PathBuf], folder: &Path) -> Vec<Line> {
 }
 
 /// Reports the warnings of an export for talosctl, and the folder that the export was written to.
-pub(super) fn written(export: &Export, folder: &Path) -> Vec<Line> {
+pub(super) fn describe_export(export: &Export, folder: &Path) -> Vec<Line> {
     let warnings = export
         .warnings
         .iter()

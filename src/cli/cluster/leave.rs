@@ -1,7 +1,7 @@
 //! `ichor cluster leave`: ends Ichor's management of a cluster, without changing a machine
 //! [a-way-out].
 
-use super::export::{ExportTarget, written};
+use super::export::{ExportTarget, describe_export};
 use crate::actions::api::cluster::find_cluster;
 use crate::actions::api::permission;
 use crate::actions::cluster::export::{Declared, Export};
@@ -30,7 +30,7 @@ pub struct LeaveArgs {
     #[arg(long)]
     detached: bool,
     /// Do not ask for the name of the cluster, which must then be on the command line.
-    #[arg(long, requires = scope::NAMED)]
+    #[arg(long, requires = scope::CLUSTER_NAME_GROUP)]
     yes: bool,
 }
 
@@ -39,21 +39,22 @@ pub async fn leave(args: &LeaveArgs) -> anyhow::Result<Outcome> {
     let kube = &args.export.kube;
     let client = kube.client().await?;
     let namespace = kube.namespace();
-    let name = scope::or_only(&client, namespace, args.export.cluster.given()).await?;
+    let name =
+        scope::given_or_only_cluster(&client, namespace, args.export.cluster.given()).await?;
     permission::require::<TalosCluster>(&client, namespace, &["delete", "approve"], Some(&name))
         .await?;
     let folder = args.export.folder(&name);
     let objects = Declared::list(&client, namespace, &name).await?;
-    // The TalosCluster is deleted first. After an interrupted run, only the other objects and the
-    // export may be left.
-    let exists = objects
+    // This command deletes the TalosCluster before the other objects. If the TalosCluster is gone
+    // but the export folder exists, an earlier run was interrupted, and this run continues it.
+    let cluster_exists = objects
         .iter()
         .any(|object| object.resource.kind == "TalosCluster");
     ensure!(
-        exists || folder.is_dir(),
+        cluster_exists || folder.is_dir(),
         not_found("TalosCluster", &name, namespace)
     );
-    let mut screen = Screen::new(false);
+    let mut screen = Screen::on_stdout();
     if objects.is_empty() {
         let text = format!("Ichor has no object of cluster {name} any more");
         screen.print(&[Line::step(Label::Done, text)])?;
@@ -62,17 +63,18 @@ pub async fn leave(args: &LeaveArgs) -> anyhow::Result<Outcome> {
     if !args.detached {
         require_not_in_git(&objects)?;
     }
-    let mut shown = Vec::new();
-    if exists {
+    let mut shown_warnings = Vec::new();
+    if cluster_exists {
         let cluster = find_cluster(&client, namespace, Some(&name)).await?;
         leave::require_idle(&client, &cluster).await?;
+        // Read the export before the question, so that the user sees its warnings in time.
         if !args.yes {
-            shown = Box::pin(Export::read(&client, &cluster, &dialer()))
+            shown_warnings = Box::pin(Export::read(&client, &cluster, &dialer()))
                 .await?
                 .warnings;
         }
     }
-    for warning in &shown {
+    for warning in &shown_warnings {
         screen.print(&[Line::step(Label::Warning, visible(warning))])?;
     }
     if !args.yes {
@@ -91,8 +93,15 @@ pub async fn leave(args: &LeaveArgs) -> anyhow::Result<Outcome> {
             return Ok(outcome);
         }
     }
-    if exists {
-        let exported = export_and_verify(&client, namespace, &name, &folder, &shown, &mut screen);
+    if cluster_exists {
+        let exported = export_and_verify(
+            &client,
+            namespace,
+            &name,
+            &folder,
+            &shown_warnings,
+            &mut screen,
+        );
         Box::pin(exported).await?;
     }
     let objects = Declared::list(&client, namespace, &name).await?;
@@ -117,7 +126,7 @@ pub async fn leave(args: &LeaveArgs) -> anyhow::Result<Outcome> {
 }
 
 /// Writes the export, unless an earlier run has written it, and checks that its talosconfig reaches
-/// every machine. Warnings in `shown` are not printed again.
+/// every machine. The `shown_warnings` are not printed again.
 ///
 /// The export is read again here, because the cluster may have changed while the command waited for
 /// the user's confirmation.
@@ -126,22 +135,26 @@ async fn export_and_verify(
     namespace: &str,
     name: &str,
     folder: &Path,
-    shown: &[String],
+    shown_warnings: &[String],
     screen: &mut Screen,
 ) -> anyhow::Result<()> {
-    let read = async || find_cluster(client, namespace, Some(name)).await;
-    let cluster = read().await?;
+    let read_cluster = async || find_cluster(client, namespace, Some(name)).await;
+    let cluster = read_cluster().await?;
     let mut export = Export::read(client, &cluster, &dialer()).await?;
-    export.warnings.retain(|warning| !shown.contains(warning));
+    export
+        .warnings
+        .retain(|warning| !shown_warnings.contains(warning));
     if !export.is_in(folder) {
         let failed = "no object was removed, because there is no current export";
         export.write(folder).context(failed)?;
     }
-    screen.print(&written(&export, folder))?;
+    screen.print(&describe_export(&export, folder))?;
     let machines = leave::require_idle(client, &cluster).await?;
     leave::require_access(folder, &machines, &dialer()).await?;
     // Connecting to every machine can take a while, and Ichor may have started work meanwhile.
-    leave::require_idle(client, &read().await?).await.map(drop)
+    leave::require_idle(client, &read_cluster().await?)
+        .await
+        .map(drop)
 }
 
 /// Fails if Flux or Argo CD manages one of the objects, because that tool would create the object

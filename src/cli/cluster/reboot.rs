@@ -21,7 +21,7 @@ pub struct RebootArgs {
     #[arg(long)]
     required: bool,
     /// Do not ask for the name of the cluster, which must then be on the command line.
-    #[arg(long, requires = scope::NAMED)]
+    #[arg(long, requires = scope::CLUSTER_NAME_GROUP)]
     yes: bool,
     #[command(flatten)]
     start: StartArgs,

@@ -39,7 +39,7 @@ pub struct RotateArgs {
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(i32).range(1..=100), requires = "kubernetes")]
     max_unavailable: Option<i32>,
     /// Do not ask for the name of the cluster, which must then be on the command line.
-    #[arg(long, requires = scope::NAMED)]
+    #[arg(long, requires = scope::CLUSTER_NAME_GROUP)]
     yes: bool,
     #[command(flatten)]
     start: StartArgs,
@@ -52,6 +52,7 @@ pub async fn rotate(args: &RotateArgs) -> anyhow::Result<Outcome> {
         (None, Some(name)) => Origin::Secret(name.clone()),
         (None, None) => Origin::New,
     };
+    // The flags are in the order of `ClusterCa::ALL`.
     let cas: Vec<_> = ClusterCa::ALL
         .into_iter()
         .zip([args.talos, args.kubernetes])
@@ -70,7 +71,7 @@ pub async fn rotate(args: &RotateArgs) -> anyhow::Result<Outcome> {
     ))
     .await?;
     let mut plan = Plan::of_cluster(rotation.operation.clone(), &cluster).unless(args.yes);
-    let mut screen = Screen::new(watch.end.output.is_some());
+    let mut screen = Screen::on_stderr_if(watch.end.output.is_some());
     if let Some(outcome) = Box::pin(confirm(&client, &mut plan, &args.start, &mut screen)).await? {
         return Ok(outcome);
     }
@@ -79,17 +80,17 @@ pub async fn rotate(args: &RotateArgs) -> anyhow::Result<Outcome> {
         .out
         .clone()
         .unwrap_or_else(|| rotation.secret.clone().into());
-    let (bundle, kubeconfig) = rotation.write(&folder)?;
+    let (bundle_path, kubeconfig_path) = rotation.write(&folder)?;
     rotation.store(&client).await?;
-    let stored = format!(
+    let stored_message = format!(
         "Secret {} has the new CAs, and {} is the new secrets bundle. It is NOT ENCRYPTED, and no manifest, so do not commit it. \
          If Secret {} is in Git, encrypt a new one from ichor cluster export --for-git when the rotation is completed: docs/guides/rotate-cas.md#update-git",
         rotation.secret,
-        bundle.display(),
+        bundle_path.display(),
         cluster.spec.secrets_bundle_ref.name
     );
-    screen.print(&[Line::step(Label::Done, stored)])?;
-    if let Some(path) = kubeconfig {
+    screen.print(&[Line::step(Label::Done, stored_message)])?;
+    if let Some(path) = kubeconfig_path {
         let text = format!(
             "your kubeconfig of {} stops working in the second pass. For 30 days, this one works from then on: {}",
             cluster.name_any(),

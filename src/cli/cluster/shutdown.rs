@@ -17,7 +17,7 @@ pub struct ShutdownArgs {
     #[command(flatten)]
     cluster: ClusterName,
     /// Do not ask for the name of the cluster, which must then be on the command line.
-    #[arg(long, requires = scope::NAMED)]
+    #[arg(long, requires = scope::CLUSTER_NAME_GROUP)]
     yes: bool,
     /// Ask every machine to stop within this time, from 30s to 15m, such as 3m. Nothing is drained, and nothing is sent after it.
     #[arg(long, value_name = "DURATION", value_parser = deadline)]
@@ -31,7 +31,7 @@ pub async fn shutdown(args: &ShutdownArgs) -> anyhow::Result<Outcome> {
     let kube = &args.start.watch.end.kube;
     let client = kube.client().await?;
     let namespace = kube.namespace();
-    let name = &scope::or_only(&client, namespace, args.cluster.given()).await?;
+    let name = &scope::given_or_only_cluster(&client, namespace, args.cluster.given()).await?;
     let machines = machines_of(&client, namespace, name).await?;
     let plan = Plan::shutdown(name, namespace, &machines, args.within).unless(args.yes);
     Box::pin(start(&client, &plan, &args.start)).await

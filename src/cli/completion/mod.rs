@@ -12,7 +12,7 @@ use std::io::{ErrorKind, Write as _};
 use std::process::ExitCode;
 
 /// Appended to the Bash script. It offers the names of objects, or else clap's completion.
-const BASH: &str = r#"
+const BASH_SNIPPET: &str = r#"
 _ichor_with_names() {
     local names=
     [[ $2 == -* ]] || names=$(ichor completion bash --names -- "${COMP_WORDS[@]:1:COMP_CWORD-1}" 2>/dev/null </dev/null)
@@ -21,13 +21,13 @@ _ichor_with_names() {
 complete -F _ichor_with_names -o bashdefault -o default ichor
 "#;
 /// Replaces the first line of the function `_ichor` in the Zsh script, so that names come first.
-const ZSH: &str = r#"_ichor() {
+const ZSH_SNIPPET: &str = r#"_ichor() {
     local -a names
     [[ $PREFIX == -* ]] || names=($(ichor completion zsh --names -- "${(@)words[2,CURRENT-1]}" 2>/dev/null </dev/null))
     if (( $#names )); then compadd -a names; return; fi
 "#;
 /// Appended to the fish script. It offers the names of objects besides clap's completion.
-const FISH: &str = "complete -c ichor -a '(ichor completion fish --names -- (commandline -opc)[2..] 2>/dev/null </dev/null)'\n";
+const FISH_SNIPPET: &str = "complete -c ichor -a '(ichor completion fish --names -- (commandline -opc)[2..] 2>/dev/null </dev/null)'\n";
 
 /// Arguments of `ichor completion`.
 #[derive(Debug, clap::Args)]
@@ -69,9 +69,9 @@ fn script(shell: Shell) -> String {
     clap_complete::generate(shell, &mut Cli::command(), "ichor", &mut script);
     let script = String::from_utf8_lossy(&script).into_owned();
     match shell {
-        Shell::Bash => script + BASH,
-        Shell::Zsh => script.replacen("_ichor() {\n", ZSH, 1),
-        Shell::Fish => script + FISH,
+        Shell::Bash => script + BASH_SNIPPET,
+        Shell::Zsh => script.replacen("_ichor() {\n", ZSH_SNIPPET, 1),
+        Shell::Fish => script + FISH_SNIPPET,
         _ => script,
     }
 }

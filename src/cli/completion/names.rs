@@ -10,13 +10,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// Time limit for listing the objects. It is short, because the user's shell is blocked meanwhile.
-const TIMEOUT: Duration = Duration::from_secs(3);
+const LIST_TIMEOUT: Duration = Duration::from_secs(3);
 /// The flags that select the API server and the namespace in which the names are looked up.
-const CONNECTION: [&str; 3] = ["namespace", "kubeconfig", "context"];
+const CONNECTION_FLAGS: [&str; 3] = ["namespace", "kubeconfig", "context"];
 
 /// The kind of object whose name comes next on the command line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Wanted {
+enum NameKind {
     Cluster,
     Machine,
     Operation,
@@ -25,14 +25,14 @@ enum Wanted {
 
 /// Returns the names that can follow `words`, one name on each line.
 pub(super) async fn complete(program: Command, words: &[String]) -> anyhow::Result<String> {
-    let Some((wanted, flags)) = parse_words(&program, words) else {
+    let Some((kind, flags)) = parse_words(&program, words) else {
         return Ok(String::new());
     };
-    let given = CONNECTION
+    let connection_args = CONNECTION_FLAGS
         .iter()
         .filter_map(|flag| Some(format!("--{flag}={}", flags.get(flag)?)));
     let parser = KubeArgs::augment_args(Command::new("ichor").no_binary_name(true));
-    let kube = KubeArgs::from_arg_matches(&parser.try_get_matches_from(given)?)?;
+    let kube = KubeArgs::from_arg_matches(&parser.try_get_matches_from(connection_args)?)?;
     let all = ListParams::default();
     let selector = flags
         .get("cluster")
@@ -40,14 +40,16 @@ pub(super) async fn complete(program: Command, words: &[String]) -> anyhow::Resu
     let list = async {
         let client = kube.silent_client(true).await?;
         let namespace = kube.namespace();
-        anyhow::Ok(match wanted {
-            Wanted::Cluster => object::list::<TalosCluster>(&client, namespace, &all).await?,
-            Wanted::Machine => object::list::<TalosMachine>(&client, namespace, &selector).await?,
-            Wanted::Operation => object::list::<TalosOperation>(&client, namespace, &all).await?,
-            Wanted::Backup => object::list::<TalosEtcdBackup>(&client, namespace, &all).await?,
+        anyhow::Ok(match kind {
+            NameKind::Cluster => object::list::<TalosCluster>(&client, namespace, &all).await?,
+            NameKind::Machine => {
+                object::list::<TalosMachine>(&client, namespace, &selector).await?
+            }
+            NameKind::Operation => object::list::<TalosOperation>(&client, namespace, &all).await?,
+            NameKind::Backup => object::list::<TalosEtcdBackup>(&client, namespace, &all).await?,
         })
     };
-    let objects = tokio::time::timeout(TIMEOUT, Box::pin(list)).await??;
+    let objects = tokio::time::timeout(LIST_TIMEOUT, Box::pin(list)).await??;
     let lines: BTreeSet<_> = objects
         .iter()
         .map(display_name)
@@ -77,21 +79,21 @@ fn is_safe_for_shell(name: &str) -> bool {
 fn parse_words<'a>(
     program: &'a Command,
     words: &'a [String],
-) -> Option<(Wanted, BTreeMap<&'a str, &'a str>)> {
+) -> Option<(NameKind, BTreeMap<&'a str, &'a str>)> {
     let mut command = program;
-    let mut path = Vec::new();
+    let mut subcommands = Vec::new();
     let mut flags = BTreeMap::new();
     // Bash splits `--flag=value` into three words, so skip the `=`.
     let mut words = words.iter().map(String::as_str).filter(|word| *word != "=");
-    let mut has_name = false;
+    let mut has_positional = false;
     while let Some(word) = words.next() {
         if let Some(subcommand) = command.find_subcommand(word) {
             command = subcommand;
-            path.push(word);
+            subcommands.push(word);
             continue;
         }
         if !word.starts_with('-') {
-            has_name = true;
+            has_positional = true;
             continue;
         }
         let (flag, value) = match word.split_once('=') {
@@ -100,31 +102,33 @@ fn parse_words<'a>(
         };
         let argument = command
             .get_arguments()
-            .find(|argument| has_flag(argument, flag))?;
+            .find(|argument| matches_flag(argument, flag))?;
         if argument.get_action().takes_values() {
             let name = argument.get_long()?;
+            // If the last word is a flag without its value, the cursor is at that value.
             match (value.or_else(|| words.next()), name) {
                 (Some(value), _) => flags.insert(name, value),
-                (None, "cluster") => return Some((Wanted::Cluster, flags)),
-                (None, "machine" | "with") => return Some((Wanted::Machine, flags)),
+                (None, "cluster") => return Some((NameKind::Cluster, flags)),
+                (None, "machine" | "with") => return Some((NameKind::Machine, flags)),
                 (None, _) => return None,
             };
         }
     }
-    let wanted = match path[..] {
-        _ if has_name => return None,
+    let kind = match subcommands[..] {
+        _ if has_positional => return None,
+        // These subcommands do not take the name of an existing object.
         [_, "list" | "create" | "discover" | "add" | "reclaim"] => return None,
-        ["cluster", _] => Wanted::Cluster,
-        ["machine" | "node", _] | ["config", "diff" | "render"] => Wanted::Machine,
-        ["operation", _] => Wanted::Operation,
-        ["backup", _] => Wanted::Backup,
+        ["cluster", _] => NameKind::Cluster,
+        ["machine" | "node", _] | ["config", "diff" | "render"] => NameKind::Machine,
+        ["operation", _] => NameKind::Operation,
+        ["backup", _] => NameKind::Backup,
         _ => return None,
     };
-    Some((wanted, flags))
+    Some((kind, flags))
 }
 
 /// Whether `flag` is the short or the long form of an argument, such as `-n` or `--namespace`.
-fn has_flag(argument: &Arg, flag: &str) -> bool {
+fn matches_flag(argument: &Arg, flag: &str) -> bool {
     argument
         .get_short()
         .is_some_and(|short| flag == format!("-{short}"))
@@ -142,14 +146,14 @@ mod tests {
     fn the_words_before_the_cursor_say_which_names_fit() {
         let program = crate::cli::Cli::command();
         for (line, want) in [
-            ("machine logs", Some(Wanted::Machine)),
-            ("node reboot --yes -n lab", Some(Wanted::Machine)),
-            ("machine logs --tail = 5", Some(Wanted::Machine)),
-            ("node replace cp-1 --with", Some(Wanted::Machine)),
-            ("machine list --cluster", Some(Wanted::Cluster)),
-            ("cluster show --namespace=lab", Some(Wanted::Cluster)),
-            ("operation cancel", Some(Wanted::Operation)),
-            ("backup verify", Some(Wanted::Backup)),
+            ("machine logs", Some(NameKind::Machine)),
+            ("node reboot --yes -n lab", Some(NameKind::Machine)),
+            ("machine logs --tail = 5", Some(NameKind::Machine)),
+            ("node replace cp-1 --with", Some(NameKind::Machine)),
+            ("machine list --cluster", Some(NameKind::Cluster)),
+            ("cluster show --namespace=lab", Some(NameKind::Cluster)),
+            ("operation cancel", Some(NameKind::Operation)),
+            ("backup verify", Some(NameKind::Backup)),
             ("machine logs --tail", None),
             ("machine show cp-1", None),
             ("cluster create", None),

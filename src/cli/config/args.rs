@@ -2,7 +2,7 @@
 
 use crate::cli::connect::{ConnectArgs, KubeArgs};
 use crate::cli::machine::role;
-use crate::cli::offline::{OFFLINE, OfflineArgs};
+use crate::cli::offline::{OFFLINE_GROUP, OfflineArgs};
 use crate::runtime::names;
 use clap::builder::{PathBufValueParser, TypedValueParser};
 use clap::{Args, Subcommand, ValueEnum};
@@ -209,7 +209,7 @@ pub struct PatchArgs {
 
 /// Arguments of `ichor config render`.
 #[derive(Debug, Args)]
-#[command(mut_arg("talosconfig", |flag| flag.conflicts_with(OFFLINE)))]
+#[command(mut_arg("talosconfig", |flag| flag.conflicts_with(OFFLINE_GROUP)))]
 pub struct RenderArgs {
     /// Format of the output.
     #[arg(short, long, value_enum, default_value_t)]

@@ -39,7 +39,7 @@ pub fn bundle(args: &BundleArgs) -> anyhow::Result<ExitCode> {
     })?;
     let secrets =
         Secrets::parse(&text).with_context(|| format!("the keys in {name} cannot be used"))?;
-    write_new(out, &text).with_context(|| format!("writing {}", out.display()))?;
+    create_private_file(out, &text).with_context(|| format!("writing {}", out.display()))?;
     remark(&format!(
         "wrote {}. It has the keys of the cluster, and is NOT ENCRYPTED",
         out.display()
@@ -51,7 +51,7 @@ pub fn bundle(args: &BundleArgs) -> anyhow::Result<ExitCode> {
 }
 
 /// Writes a file that only its owner can read. Fails if `path` already exists.
-fn write_new(path: &Path, text: &str) -> anyhow::Result<()> {
+fn create_private_file(path: &Path, text: &str) -> anyhow::Result<()> {
     let mut file = tempfile::NamedTempFile::new_in(path.parent().unwrap_or(path))?;
     file.write_all(text.as_bytes())?;
     file.as_file().sync_all()?;

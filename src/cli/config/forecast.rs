@@ -10,7 +10,9 @@ use ichor_webhook::Settings;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-/// Compares the files in `--objects` with those in `--against`, or else with the stored objects.
+/// Compares the files in `--objects` with those in `--against`, or else with the objects in the
+/// API server.
+///
 /// The exit code is 0 without differences, 1 with differences, and 2 if the report has errors.
 pub(super) async fn forecast(args: &DiffArgs) -> Result<ExitCode> {
     let connect = &args.common.connect;
@@ -20,11 +22,13 @@ pub(super) async fn forecast(args: &DiffArgs) -> Result<ExitCode> {
         "only one path can be standard input; save the other side as a file"
     );
     let mut schemas = Schemas::default();
-    let mut read = |paths: &[PathBuf]| State::of_paths(paths, &mut schemas, &connect.namespace);
-    let new = read(&args.objects).context("the files in --objects cannot be used")?;
-    // With `--against`, files without any object are rejected. Folders are exempt, because a commit
-    // may delete everything in a folder.
-    if !args.against.is_empty() && !args.objects.iter().all(|path| path.is_dir()) {
+    let mut read_state =
+        |paths: &[PathBuf]| State::of_paths(paths, &mut schemas, &connect.namespace);
+    let new = read_state(&args.objects).context("the files in --objects cannot be used")?;
+    // When two sets of files are compared, `--objects` must contain an object. Folders are exempt,
+    // because a commit may delete everything in a folder.
+    let has_only_folders = || args.objects.iter().all(|path| path.is_dir());
+    if !args.against.is_empty() && !has_only_folders() {
         new.require_objects()?;
     }
     let old = if args.against.is_empty() {
@@ -34,7 +38,7 @@ pub(super) async fn forecast(args: &DiffArgs) -> Result<ExitCode> {
             .context("without --against, the files are compared with the stored objects")?;
         State::of_cluster(&client, &connect.namespace, &new).await?
     } else {
-        read(&args.against).context("the files in --against cannot be used")?
+        read_state(&args.against).context("the files in --against cannot be used")?
     };
     let mut settings = Settings::new(&connect.namespace);
     settings.allow_local_addresses = args.allow_local_addresses;

@@ -22,7 +22,7 @@ pub(super) async fn migrate(args: &MigrateArgs) -> anyhow::Result<ExitCode> {
     let written = if let Some(cluster) = &args.cluster {
         let client = args.kube.client().await?;
         let namespace = args.kube.namespace();
-        let stored = migrate::Stored::plan(
+        let cluster_plan = migrate::Stored::plan(
             &client,
             namespace,
             cluster,
@@ -35,7 +35,7 @@ pub(super) async fn migrate(args: &MigrateArgs) -> anyhow::Result<ExitCode> {
             return Ok(ExitCode::FAILURE);
         }
         if args.write {
-            Some(counted(stored.write(&client).await?, "object"))
+            Some(counted(cluster_plan.write(&client).await?, "object"))
         } else {
             None
         }
@@ -62,11 +62,13 @@ pub(super) async fn migrate(args: &MigrateArgs) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Prints the report, and returns whether the command may continue. A refusal always stops the
-/// command. An obstacle only stops a command that `writes`.
-fn print_report(report: &Report, writes: bool) -> anyhow::Result<bool> {
+/// Prints the report, and returns whether the command may continue.
+///
+/// A refusal means that a patch cannot be migrated, and always stops the command. An obstacle means
+/// that a correct migration may not be written yet, and only stops a command with `--write`.
+fn print_report(report: &Report, will_write: bool) -> anyhow::Result<bool> {
     let mut text = report.diff.clone();
-    let obstacle = if writes {
+    let obstacle_label = if will_write {
         "refused: "
     } else {
         "before --write: "
@@ -76,7 +78,7 @@ fn print_report(report: &Report, writes: bool) -> anyhow::Result<bool> {
         ("warning: ", &report.warnings),
         ("not read: ", &report.unread),
         ("refused: ", &report.refusals),
-        (obstacle, &report.obstacles),
+        (obstacle_label, &report.obstacles),
     ] {
         text.extend(lines.iter().flat_map(|line| [label, line, "\n"]));
     }
@@ -90,17 +92,27 @@ fn print_report(report: &Report, writes: bool) -> anyhow::Result<bool> {
     let counts = format!(
         "Patches: {converted} converted, {kept} kept in the old format, {unchanged} unchanged, {refused} refused.\n"
     );
-    let may_go_on = report.refusals.is_empty() && (!writes || report.obstacles.is_empty());
+    let may_continue = report.refusals.is_empty() && (!will_write || report.obstacles.is_empty());
+    let result = if may_continue {
+        describe_comparison(report)
+    } else {
+        "Nothing was changed.\n".to_owned()
+    };
+    print(&escape_lines(&[text, counts, result].concat()))?;
+    Ok(may_continue)
+}
+
+/// Says for which machines the migrated patches were shown to give the same settings as before.
+fn describe_comparison(report: &Report) -> String {
+    if !report.unread.is_empty() {
+        return "Nothing is proved for a machine that gets a patch that was not read.\n".to_owned();
+    }
     let same = if report.has_exceptions {
         "Apart from what is named above, the settings stay the same"
     } else {
         "The settings stay the same"
     };
-    let result = match (report.machines, report.roles) {
-        _ if !may_go_on => "Nothing was changed.\n".to_owned(),
-        _ if !report.unread.is_empty() => {
-            "Nothing is proved for a machine that gets a patch that was not read.\n".to_owned()
-        }
+    match (report.machines, report.roles) {
         (0, 0) => String::new(),
         (0, roles) => format!(
             "{same} for a sample machine of {}.\n",
@@ -112,7 +124,5 @@ fn print_report(report: &Report, writes: bool) -> anyhow::Result<bool> {
             counted(machines, "machine"),
             counted(roles, "role")
         ),
-    };
-    print(&escape_lines(&[text, counts, result].concat()))?;
-    Ok(may_go_on)
+    }
 }

@@ -82,8 +82,12 @@ async fn diff(args: &DiffArgs) -> anyhow::Result<ExitCode> {
         .client(common.kube_context.as_deref())
         .await?;
     require_patches(&client, common).await?;
-    let cluster =
-        super::scope::or_only(&client, &common.connect.namespace, args.cluster.as_deref()).await?;
+    let cluster = super::scope::given_or_only_cluster(
+        &client,
+        &common.connect.namespace,
+        args.cluster.as_deref(),
+    )
+    .await?;
     match &common.patch {
         Some(patch) => preview(args, &cluster, patch).await,
         None => Box::pin(compare_all(args, &cluster)).await,

@@ -18,18 +18,24 @@ use serde_saphyr::SerializerOptions;
 pub async fn patch(args: &PatchArgs) -> anyhow::Result<Outcome> {
     let name = &args.name;
     let namespace = args.kube.namespace();
-    let asks = !(args.yes || args.print);
+    let needs_confirmation = !(args.yes || args.print);
     anyhow::ensure!(
-        !(asks && file::is_standard_input(&args.file)),
+        !(needs_confirmation && file::is_standard_input(&args.file)),
         "standard input has the patch, so it cannot have the answer; add --yes or --print"
     );
     let text = file::input(&args.file, "patch")?;
     anyhow::ensure!(!text.is_empty(), "{} is empty", file::name(&args.file));
     let client = args.kube.client().await?;
     let patches: Api<TalosConfigPatch> = Api::namespaced(client.clone(), namespace);
-    let stored = bounded("reading the patch", patches.get_opt(name)).await?;
-    let stored_cluster = stored.as_ref().map(|stored| &stored.spec.cluster_ref.name);
-    let cluster = args.cluster.as_ref().or(stored_cluster).map(String::as_str);
+    let existing = bounded("reading the patch", patches.get_opt(name)).await?;
+    let cluster_of_existing = existing
+        .as_ref()
+        .map(|existing| &existing.spec.cluster_ref.name);
+    let cluster = args
+        .cluster
+        .as_ref()
+        .or(cluster_of_existing)
+        .map(String::as_str);
     let objects = read_cluster(&client, namespace, cluster).await?;
     let wanted = Wanted {
         name: name.clone(),
@@ -38,12 +44,13 @@ pub async fn patch(args: &PatchArgs) -> anyhow::Result<Outcome> {
         priority: args.priority,
         text,
     };
-    let mut patch = wanted.object(stored.as_ref())?;
+    let mut patch = wanted.object(existing.as_ref())?;
     patch.metadata.namespace = Some(namespace.to_owned());
     config::test_patch(&client, &patch).await?;
 
-    let mut screen = Screen::new(args.print);
-    if !print_preview(&mut screen, &objects, &patch)? {
+    let mut screen = Screen::on_stderr_if(args.print);
+    let all_machines_render = print_preview(&mut screen, &objects, &patch)?;
+    if !all_machines_render {
         let text = "some machines would get no configuration; nothing was changed";
         screen.print(&[Line::step(Label::Refused, text)])?;
         return Ok(Outcome::Failed);
@@ -53,10 +60,10 @@ pub async fn patch(args: &PatchArgs) -> anyhow::Result<Outcome> {
             encode::yaml(&patch, SerializerOptions::default()).context("writing the object")?;
         return super::print(&yaml).map(|()| Outcome::Done);
     }
-    let result = match &stored {
-        Some(stored) if stored.spec == patch.spec => "unchanged",
+    let result = match &existing {
+        Some(existing) if existing.spec == patch.spec => "unchanged",
         _ => {
-            if asks {
+            if needs_confirmation {
                 let question = format!("Type {name} to store the patch: ");
                 let wrong = "this is not the name of the patch";
                 let mut answers = Answers::new();
@@ -65,8 +72,8 @@ pub async fn patch(args: &PatchArgs) -> anyhow::Result<Outcome> {
                     return Ok(outcome);
                 }
             }
-            config::store_patch(&client, &patch, stored.as_ref()).await?;
-            if stored.is_some() {
+            config::store_patch(&client, &patch, existing.as_ref()).await?;
+            if existing.is_some() {
                 "configured"
             } else {
                 "created"

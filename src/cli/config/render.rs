@@ -25,20 +25,20 @@ pub(super) async fn render(args: &RenderArgs) -> Result<ExitCode> {
         .offline
         .read(args.cluster.as_deref(), &args.common.connect.namespace);
     match Box::pin(offline).await? {
-        Some(offline) => Box::pin(from_files(args, offline)).await?,
-        None => Box::pin(from_api_server(args)).await?,
+        Some(offline) => Box::pin(render_from_files(args, offline)).await?,
+        None => Box::pin(render_from_api_server(args)).await?,
     }
     Ok(ExitCode::SUCCESS)
 }
 
-async fn from_api_server(args: &RenderArgs) -> Result<()> {
+async fn render_from_api_server(args: &RenderArgs) -> Result<()> {
     let (objects, access, _) = read(&args.name, args.cluster.as_deref(), &args.common).await?;
     let secrets = access.secrets.as_ref();
     let current = match read_current(&objects, &access).await {
-        // A user without the secrets bundle proves their access by reading the machine. If that
-        // read fails, the user must not see the configuration.
+        // A user without the secrets bundle has only a talosconfig. Reading the machine's
+        // configuration with it proves that the user may see the configuration.
         Err(error) if secrets.is_none() => return Err(error.into()),
-        read => read.map_err(|error| error.to_string()),
+        result => result.map_err(|error| error.to_string()),
     };
     if let Some(defect) = &access.defect {
         remark(&format!(
@@ -50,10 +50,15 @@ async fn from_api_server(args: &RenderArgs) -> Result<()> {
     Ok(())
 }
 
-async fn from_files(args: &RenderArgs, mut offline: Offline) -> Result<()> {
+async fn render_from_files(args: &RenderArgs, mut offline: Offline) -> Result<()> {
     let selected = offline.objects.select(std::slice::from_ref(&args.name));
     let Ok([machine]) = selected.as_deref() else {
-        let lines: Vec<_> = offline.objects.machines.iter().map(describe).collect();
+        let lines: Vec<_> = offline
+            .objects
+            .machines
+            .iter()
+            .map(describe_candidate)
+            .collect();
         anyhow::bail!(
             "{} does not name exactly one approved TalosMachine of the objects. Pass one of these names or addresses:\n{}",
             args.name,
@@ -95,7 +100,7 @@ async fn from_files(args: &RenderArgs, mut offline: Offline) -> Result<()> {
 
 /// Describes a machine in a list to choose from. The role and the address help to recognise a
 /// machine that has no host name in its spec, and is therefore listed by its UUID.
-fn describe(machine: &TalosMachine) -> String {
+fn describe_candidate(machine: &TalosMachine) -> String {
     let role = machine.spec.role.map_or("no role", role_name);
     let address = machine.dial_endpoint().unwrap_or("no address");
     format!("  {} ({role}, {address})", machine.label())
@@ -117,8 +122,8 @@ fn render_and_output(
     }
     let current = current.ok();
     let config = config::render(objects, current, secrets)?;
-    // A first configuration has to pass more checks. A failure is only a warning here, because a
-    // machine that cannot be read may already be configured.
+    // A machine that cannot be read may be new, and the configuration that installs a machine has
+    // to pass more checks. A failure is only a warning, because the machine may also just be down.
     if current.is_none()
         && let Some(Err(error)) = secrets.map(|secrets| objects.render_first(secrets))
     {
@@ -130,7 +135,7 @@ fn render_and_output(
         Format::Yaml => config::redacted(&config, objects, current)?,
     };
     match args.file.as_deref() {
-        Some(path) if !file::is_standard_input(path) => write(path, &text)?,
+        Some(path) if !file::is_standard_input(path) => write_configuration(path, &text)?,
         _ => print(&text)?,
     }
     Ok(config)
@@ -138,16 +143,16 @@ fn render_and_output(
 
 /// Writes the configuration to a file. An existing file is only replaced if it is empty or a
 /// machine configuration, because any other file might be the last copy of the cluster's keys.
-fn write(path: &Path, text: &str) -> Result<()> {
+fn write_configuration(path: &Path, text: &str) -> Result<()> {
     let failed = || format!("writing {}", path.display());
     let is_configuration = |old: &str| {
-        let has_type = |config: Config| {
+        let has_machine_type = |config: Config| {
             config
                 .documents()
                 .iter()
                 .any(|document| document.value()["machine"]["type"].is_string())
         };
-        old.is_empty() || Config::parse(old).is_ok_and(has_type)
+        old.is_empty() || Config::parse(old).is_ok_and(has_machine_type)
     };
     if path.try_exists().with_context(failed)? {
         ensure!(

@@ -25,7 +25,7 @@ pub(super) async fn validate(args: &ValidateArgs) -> anyhow::Result<ExitCode> {
         has_errors || report.objects > 0,
         "no object of Ichor was found; check the path, and that the names of the files end with .yaml, .yml or .json"
     );
-    print(&summary(&report))?;
+    print(&format_summary(&report))?;
     let fails = has_errors || (args.strict && !report.findings.is_empty());
     Ok(ExitCode::from(u8::from(fails)))
 }
@@ -46,7 +46,7 @@ fn format_finding(finding: &Finding) -> String {
     format!("{}:{line}: {severity}: {}\n", escape(file), escape(text))
 }
 
-fn summary(report: &Report) -> String {
+fn format_summary(report: &Report) -> String {
     let unchecked = match report.secret_patches {
         0 => String::new(),
         1 => " The patch in a Secret was not checked.".to_owned(),

@@ -141,7 +141,7 @@ pub async fn reject(args: &RejectArgs) -> anyhow::Result<Outcome> {
         "{} rejected; Ichor does nothing with this machine",
         resource_name(&rejected)
     );
-    Screen::new(false).print(&[Line::step(Label::Done, text)])?;
+    Screen::on_stdout().print(&[Line::step(Label::Done, text)])?;
     Ok(Outcome::Done)
 }
 
@@ -167,7 +167,7 @@ pub async fn approve(args: &ApproveArgs) -> anyhow::Result<Outcome> {
         machines.push(machine);
     }
     let mut dialogue = Dialogue {
-        screen: Screen::new(false),
+        screen: Screen::on_stdout(),
         answers: Answers::new(),
     };
     let mut confirmed = Vec::new();

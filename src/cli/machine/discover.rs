@@ -48,10 +48,11 @@ pub async fn add(args: &AddArgs) -> anyhow::Result<Outcome> {
     let AddArgs { address, discover } = args;
     let client = discover.kube.client().await?;
     let namespace = discover.kube.namespace();
-    let cluster = &scope::or_only(&client, namespace, discover.cluster.as_deref()).await?;
+    let cluster =
+        &scope::given_or_only_cluster(&client, namespace, discover.cluster.as_deref()).await?;
     let registration = register_address(&client, namespace, cluster, *address).await?;
     let text = registration.describe(&address.to_string(), cluster);
-    let mut screen = Screen::new(false);
+    let mut screen = Screen::on_stdout();
     screen.print(&[Line::step(Label::Request, text)])?;
     run(&client, discover, cluster, screen, Some(*address)).await
 }
@@ -59,8 +60,10 @@ pub async fn add(args: &AddArgs) -> anyhow::Result<Outcome> {
 /// Runs the discovery of a cluster at once, and lists what it found.
 pub async fn discover(args: &DiscoverArgs) -> anyhow::Result<Outcome> {
     let client = args.kube.client().await?;
-    let cluster = scope::or_only(&client, args.kube.namespace(), args.cluster.as_deref()).await?;
-    run(&client, args, &cluster, Screen::new(false), None).await
+    let cluster =
+        scope::given_or_only_cluster(&client, args.kube.namespace(), args.cluster.as_deref())
+            .await?;
+    run(&client, args, &cluster, Screen::on_stdout(), None).await
 }
 
 /// Runs the discovery. `added` is an address that was added for it.

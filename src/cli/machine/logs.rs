@@ -15,7 +15,7 @@ use std::time::Duration;
 
 /// Minimum time before `--follow` renews its certificate. Without it, a local clock that runs ahead
 /// would make every certificate look expired, and the command would renew in a tight loop.
-const RENEWAL_MIN: Duration = Duration::from_mins(1);
+const MIN_RENEWAL_INTERVAL: Duration = Duration::from_mins(1);
 
 /// Arguments of `ichor machine logs`.
 #[derive(Debug, clap::Args)]
@@ -49,15 +49,15 @@ pub struct LogsArgs {
 pub async fn logs(args: &LogsArgs) -> anyhow::Result<Outcome> {
     let talosconfig = match &args.talosconfig {
         Some(file) => Some(file.clone()),
-        None => Box::pin(direct::fallback(&args.name, &args.kube)).await,
+        None => Box::pin(direct::fallback_talosconfig(&args.name, &args.kube)).await,
     };
     if let Some(talosconfig) = &talosconfig {
         let connection = direct::connect(&args.name, talosconfig).await?;
         let log = LogReader::open(&connection, &args.service, args.tail, args.follow).await?;
         if args.follow {
-            return follow(log, &connection).await;
+            return follow_log(log, &connection).await;
         }
-        return print(log).await.map(|_| Outcome::Done);
+        return print_lines(log).await.map(|_| Outcome::Done);
     }
     let client = args.kube.client().await?;
     let namespace = args.kube.namespace();
@@ -68,12 +68,13 @@ pub async fn logs(args: &LogsArgs) -> anyhow::Result<Outcome> {
         let connection = access.connect(&machine, &dialer()).await?;
         let log = LogReader::open(&connection, &args.service, tail, args.follow).await?;
         if !args.follow {
-            return print(log).await.map(|_| Outcome::Done);
+            return print_lines(log).await.map(|_| Outcome::Done);
         }
         // Talos keeps a connection open after its certificate has expired. Reconnect at that time,
         // so that the user's permissions are checked again.
-        let left = clock::elapsed(clock::now(), access.expires_at).max(RENEWAL_MIN);
-        if let Ok(ended) = tokio::time::timeout(left, follow(log, &connection)).await {
+        let until_renewal =
+            clock::elapsed(clock::now(), access.expires_at).max(MIN_RENEWAL_INTERVAL);
+        if let Ok(ended) = tokio::time::timeout(until_renewal, follow_log(log, &connection)).await {
             return ended;
         }
         // Do not print the earlier lines again.
@@ -83,10 +84,11 @@ pub async fn logs(args: &LogsArgs) -> anyhow::Result<Outcome> {
 
 /// Prints a log until the machine ends it.
 ///
-/// A reboot either ends the log or closes the connection. So a read error counts as a normal end if
-/// another call on the same connection fails, too.
-async fn follow(log: LogReader, connection: &Connection) -> anyhow::Result<Outcome> {
-    match print(log).await {
+/// A reboot either ends the log or closes the connection, and a closed connection causes a read
+/// error. To tell that error from others, this function makes a second call on the connection. If
+/// that call fails too, the connection is closed, and the log has ended normally.
+async fn follow_log(log: LogReader, connection: &Connection) -> anyhow::Result<Outcome> {
+    match print_lines(log).await {
         Ok(ClosedBy::Reader) => return Ok(Outcome::Done),
         Ok(ClosedBy::Machine) => {}
         Err(error) => {
@@ -109,7 +111,8 @@ enum ClosedBy {
     Reader,
 }
 
-async fn print(mut log: LogReader) -> anyhow::Result<ClosedBy> {
+/// Copies the log to standard output, until either side closes.
+async fn print_lines(mut log: LogReader) -> anyhow::Result<ClosedBy> {
     while let Some(lines) = log.lines().await? {
         let text: String = lines.iter().flat_map(|line| [line, "\n"]).collect();
         match std::io::stdout().write_all(text.as_bytes()) {

@@ -151,8 +151,8 @@ pub fn machine_name(name: &str) -> Result<String, String> {
 pub async fn list_clusters(args: &ListArgs) -> anyhow::Result<Outcome> {
     let create = "cluster create NAME --endpoint URL";
     let create = ichor_command(create, args.kube.namespace());
-    let next = format!("To create a cluster: {create}");
-    list::<TalosCluster>(args, None, &next).await
+    let empty_hint = format!("To create a cluster: {create}");
+    list::<TalosCluster>(args, None, &empty_hint).await
 }
 
 /// Lists machines.
@@ -160,16 +160,16 @@ pub async fn list_machines(args: &ClusterListArgs) -> anyhow::Result<Outcome> {
     let cluster = args.cluster.as_deref();
     let show = format!("cluster show {}", cluster.unwrap_or("NAME"));
     let show = ichor_command(&show, args.list.kube.namespace());
-    let next = format!("To see how to add machines to a cluster: {show}");
-    list::<TalosMachine>(&args.list, cluster, &next).await
+    let empty_hint = format!("To see how to add machines to a cluster: {show}");
+    list::<TalosMachine>(&args.list, cluster, &empty_hint).await
 }
 
 /// Lists operations.
 pub async fn list_operations(args: &ClusterListArgs) -> anyhow::Result<Outcome> {
     let cluster = args.cluster.as_deref();
     let reboot = ichor_command("machine reboot NAME", args.list.kube.namespace());
-    let next = format!("To start one, for example: {reboot}");
-    list::<TalosOperation>(&args.list, cluster, &next).await
+    let empty_hint = format!("To start one, for example: {reboot}");
+    list::<TalosOperation>(&args.list, cluster, &empty_hint).await
 }
 
 /// Lists backups.
@@ -185,17 +185,17 @@ pub async fn list_backups(args: &ListArgs, cluster: Option<&str>) -> anyhow::Res
 /// Lists requests for access to the Talos API.
 pub async fn list_access_requests(args: &ClusterListArgs) -> anyhow::Result<Outcome> {
     let request = ichor_command("talosconfig --reason TEXT", args.list.kube.namespace());
-    let next = format!("To request access: {request}");
-    list::<ichor_crds::TalosAccessRequest>(&args.list, args.cluster.as_deref(), &next).await
+    let empty_hint = format!("To request access: {request}");
+    list::<ichor_crds::TalosAccessRequest>(&args.list, args.cluster.as_deref(), &empty_hint).await
 }
 
 /// Shows a cluster with its machines.
 pub async fn show_cluster(args: &ShowClusterArgs) -> anyhow::Result<Outcome> {
     let client = args.view.kube.client().await?;
     let namespace = args.view.kube.namespace();
-    let name = scope::or_only(&client, namespace, args.cluster.given()).await?;
+    let name = scope::given_or_only_cluster(&client, namespace, args.cluster.given()).await?;
     let found = find::<TalosCluster>(&client, namespace, &name).await?;
-    let Some(cluster) = describable::<TalosCluster>(&client, &args.view, &found).await? else {
+    let Some(cluster) = parse_or_print::<TalosCluster>(&client, &args.view, &found).await? else {
         return Ok(Outcome::Done);
     };
     let machines = machines_of(&client, namespace, &cluster.name_any()).await?;
@@ -203,7 +203,7 @@ pub async fn show_cluster(args: &ShowClusterArgs) -> anyhow::Result<Outcome> {
     let mut view = cluster_view(&cluster, &machines, &inventory, clock::now());
     view.rows
         .extend(Box::pin(outside_git(&client, &cluster)).await);
-    describe(&view, &inventory.controller())
+    print_view(&view, &inventory.controller())
 }
 
 /// Shows a machine: first what Ichor has stored, and then what the machine itself reports. With a
@@ -211,7 +211,7 @@ pub async fn show_cluster(args: &ShowClusterArgs) -> anyhow::Result<Outcome> {
 pub async fn show_machine(args: &ShowMachineArgs) -> anyhow::Result<Outcome> {
     let mut talosconfig = args.talosconfig.clone();
     if talosconfig.is_none() && args.show.view.output.is_none() {
-        talosconfig = Box::pin(super::direct::fallback(
+        talosconfig = Box::pin(super::direct::fallback_talosconfig(
             &args.show.name,
             &args.show.view.kube,
         ))
@@ -228,7 +228,7 @@ pub async fn show_machine(args: &ShowMachineArgs) -> anyhow::Result<Outcome> {
     let client = args.view.kube.client().await?;
     let namespace = args.view.kube.namespace();
     let found = stored_machine(&client, namespace, cluster, &args.name).await?;
-    let Some(machine) = describable::<TalosMachine>(&client, &args.view, &found).await? else {
+    let Some(machine) = parse_or_print::<TalosMachine>(&client, &args.view, &found).await? else {
         return Ok(Outcome::Done);
     };
     let name = machine.name_any();
@@ -237,9 +237,10 @@ pub async fn show_machine(args: &ShowMachineArgs) -> anyhow::Result<Outcome> {
     let mut view = machine_view_with_change(&client, &machine, &inventory).await;
     view.rows.extend(last_operations(&client, &machine).await);
     if !machine.is_approved() || assessment.level == Level::PoweredOff {
-        return describe(&view, &inventory.controller());
+        return print_view(&view, &inventory.controller());
     }
-    // Print the stored rows now, because an unreachable machine takes seconds to time out.
+    // Print the rows from the API server before asking the machine, because an unreachable machine
+    // takes seconds to time out.
     let lines: Vec<_> = view.rows.iter().flat_map(Row::lines).collect();
     output::write(&(lines.join("\n") + "\n\n"))?;
     match Box::pin(read_vitals(&client, &machine)).await {
@@ -258,7 +259,7 @@ pub async fn show_machine(args: &ShowMachineArgs) -> anyhow::Result<Outcome> {
         }
         Err(error) => view.rows = vec![paragraph("not shown", &format!("{error:#}"))],
     }
-    describe(&view, &inventory.controller())
+    print_view(&view, &inventory.controller())
 }
 
 async fn read_vitals(client: &Client, machine: &TalosMachine) -> anyhow::Result<Vitals> {
@@ -272,38 +273,41 @@ pub async fn show_operation(args: &ShowArgs) -> anyhow::Result<Outcome> {
     let client = args.view.kube.client().await?;
     let namespace = args.view.kube.namespace();
     let found = find::<TalosOperation>(&client, namespace, &args.name).await?;
-    let Some(operation) = describable::<TalosOperation>(&client, &args.view, &found).await? else {
+    let Some(operation) = parse_or_print::<TalosOperation>(&client, &args.view, &found).await?
+    else {
         return Ok(Outcome::Done);
     };
     let installation = overview::read_installation(&client, namespace).await;
     let planned = planned_machines(&client, &operation).await;
     let view = operation_view(&operation, &planned, clock::now());
-    describe(&view, &installation.controller)
+    print_view(&view, &installation.controller)
 }
 
 /// Lists all objects of a kind, or only those of `cluster`. Instead of an empty table, it prints
-/// the hint in `next`.
+/// `empty_hint`.
 async fn list<K: Assessed + Namespaced>(
     args: &ListArgs,
     cluster: Option<&str>,
-    next: &str,
+    empty_hint: &str,
 ) -> anyhow::Result<Outcome> {
     let client = args.kube.client().await?;
     let namespace = args.kube.namespace();
     // Only machines and operations have a field selector for their cluster. Other kinds are listed
     // in full, and filtered afterwards.
-    let is_selectable = [TalosMachine::KIND, TalosOperation::KIND].contains(&K::KIND);
+    let has_cluster_selector = [TalosMachine::KIND, TalosOperation::KIND].contains(&K::KIND);
     let selector = match cluster {
-        Some(name) if is_selectable => of_cluster(name),
+        Some(name) if has_cluster_selector => of_cluster(name),
         _ => ListParams::default(),
     };
     let Some(format) = args.output.object_format() else {
-        if !print_table::<K>(&client, namespace, &selector, cluster, args.output).await? {
+        let has_objects =
+            print_table::<K>(&client, namespace, &selector, cluster, args.output).await?;
+        if !has_objects {
             check_cluster(&client, namespace, cluster).await?;
             let kind = K::plural(&());
             let scope = cluster.map_or(String::new(), |name| format!(" for cluster {name}"));
             remark(&format!(
-                "no {kind} found in namespace {namespace}{scope}\n{next}"
+                "no {kind} found in namespace {namespace}{scope}\n{empty_hint}"
             ));
         }
         return Ok(Outcome::Done);
@@ -330,7 +334,7 @@ async fn print_table<K: Assessed + Namespaced>(
 ) -> anyhow::Result<bool> {
     let mut table = Table::read::<K>(client, namespace, selector).await?;
     if let Some(cluster) = cluster {
-        table.select("Cluster", cluster);
+        table.keep_rows_where("Cluster", cluster);
     }
     if table.is_empty() {
         return Ok(false);
@@ -341,15 +345,19 @@ async fn print_table<K: Assessed + Namespaced>(
     } else {
         states::arrange::<K>(&mut table, &inventory, format == Format::Wide);
     }
-    let lines = table.lines(format == Format::Wide);
+    let lines = if format == Format::Wide {
+        table.wide_lines()
+    } else {
+        table.lines()
+    };
     output::write(&(lines.join("\n") + "\n"))?;
-    warn_unless_running(&inventory.controller());
+    warn_unless_controller_runs(&inventory.controller());
     Ok(true)
 }
 
 /// Returns the parsed object, so that the caller can describe it. If `-o` is set, prints the object
 /// in that format instead, and returns `None`.
-async fn describable<K: Assessed + Namespaced>(
+async fn parse_or_print<K: Assessed + Namespaced>(
     client: &Client,
     args: &ViewArgs,
     found: &DynamicObject,
@@ -357,7 +365,8 @@ async fn describable<K: Assessed + Namespaced>(
     let Some(format) = args.output else {
         let object = object::parsed::<K>(found);
         if let Some(incomplete) = object.as_ref().filter(|object| !object.is_complete()) {
-            // The note begins with a semicolon, because it is usually appended to a message.
+            // The note begins with a semicolon, because it is usually appended to a message. After
+            // the word "Warning", it needs a colon instead.
             remark(&format!(
                 "Warning{}",
                 incomplete.note().replacen(';', ":", 1)
@@ -379,14 +388,14 @@ pub(super) fn remark(text: &str) {
     writeln!(std::io::stderr(), "{text}").ok();
 }
 
-fn describe(view: &View, controller: &Assessment) -> anyhow::Result<Outcome> {
+fn print_view(view: &View, controller: &Assessment) -> anyhow::Result<Outcome> {
     output::write(&(view.lines().join("\n") + "\n"))?;
-    warn_unless_running(controller);
+    warn_unless_controller_runs(controller);
     Ok(Outcome::Done)
 }
 
 /// Warns unless the controller is known to run, because the statuses may be stale without it.
-fn warn_unless_running(controller: &Assessment) {
+fn warn_unless_controller_runs(controller: &Assessment) {
     if controller.level != Level::Working {
         remark(&format!("Warning: {}", escape_lines(&controller.message)));
     }

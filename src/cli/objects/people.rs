@@ -10,7 +10,7 @@ use ichor_crds::{TalosCluster, TalosMachine, TalosOperation};
 use jiff::Timestamp;
 
 /// The width above which a table loses its optional columns.
-const WIDTH: usize = 100;
+const MAX_WIDTH: usize = 100;
 
 /// The columns of the table for a kind.
 struct Columns {
@@ -57,49 +57,48 @@ const OTHER_COLUMNS: Columns = Columns {
 };
 
 /// Rearranges a table from the API server: adds the state of each object in words, replaces the
-/// UUIDs of machines with their familiar names, and removes columns that do not fit.
+/// UUIDs of machines with readable names, and removes columns that do not fit.
 pub(super) fn arrange<K: Assessed>(table: &mut Table, inventory: &Inventory, now: Timestamp) {
     let columns = if K::KIND == TalosMachine::KIND {
-        add_standing(table, |name| inventory.machine_standing(name, now));
-        table.set("Talos", |name, _| {
+        add_health_and_state(table, |name| inventory.machine_standing(name, now));
+        table.set_column("Talos", |name, _| {
             let [talos, _] = inventory.machine_versions(name);
             talos.unwrap_or_default().to_owned()
         });
         // Replace the name last, because the other cells are looked up by the object's name.
-        table.set("Name", |name, _| inventory.label(name).to_owned());
+        table.set_column("Name", |name, _| inventory.label(name).to_owned());
         table.sort_by(&["Cluster", "Role", "Name"]);
         MACHINE_COLUMNS
     } else if K::KIND == TalosCluster::KIND {
-        add_standing(table, |name| inventory.cluster_standing(name, now));
-        for (product, column) in ["Talos", "Kubernetes"].into_iter().enumerate() {
-            table.set(column, |name, _| {
-                inventory.versions(name)[product].join(",")
-            });
+        add_health_and_state(table, |name| inventory.cluster_standing(name, now));
+        // `versions` returns those of Talos first, and then those of Kubernetes.
+        for (index, column) in ["Talos", "Kubernetes"].into_iter().enumerate() {
+            table.set_column(column, |name, _| inventory.versions(name)[index].join(","));
         }
         CLUSTER_COLUMNS
     } else {
-        table.set("State", |name, _| inventory.other(K::KIND, name).in_words());
+        table.set_column("State", |name, _| inventory.other(K::KIND, name).in_words());
         if K::KIND == TalosOperation::KIND {
             table.sort_by_creation();
             table.add_requesters(RequesterFormat::InWords);
-            table.set("Operation", |name, _| {
+            table.set_column("Operation", |name, _| {
                 inventory.subject(K::KIND, name).to_owned()
             });
         }
         OTHER_COLUMNS
     };
-    table.keep(columns.shown);
+    table.keep_columns(columns.shown);
     table.hide_if_equal("Cluster");
     for column in columns.optional {
-        if table.width() > WIDTH {
-            table.remove(column);
+        if table.width() > MAX_WIDTH {
+            table.remove_column(column);
         }
     }
 }
 
-fn add_standing(table: &mut Table, standing: impl Fn(&str) -> Standing) {
-    table.set("Health", |name, _| standing(name).health);
-    table.set("State", |name, _| standing(name).progress);
+fn add_health_and_state(table: &mut Table, standing: impl Fn(&str) -> Standing) {
+    table.set_column("Health", |name, _| standing(name).health);
+    table.set_column("State", |name, _| standing(name).progress);
 }
 
 #[cfg(test)]

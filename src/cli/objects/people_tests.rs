@@ -49,7 +49,7 @@ fn list<K: Assessed>(inventory: &Inventory, columns: &str, rows: &[Value]) -> St
         serde_json::from_value(json!({"columnDefinitions": columns, "rows": rows}))
             .expect("a table");
     arrange::<K>(&mut table, inventory, NOW.parse().expect("a time"));
-    table.lines(false).join("\n")
+    table.lines().join("\n")
 }
 
 /// Prints a cluster whose three machines have these conditions.
@@ -122,7 +122,7 @@ fn terminal(machines: [&Value; 3], operation: Option<(&str, Value)>) -> String {
         ),
         operations.unwrap_or_default()
     );
-    assert!(text.lines().all(|line| line.len() <= WIDTH), "{text}");
+    assert!(text.lines().all(|line| line.len() <= MAX_WIDTH), "{text}");
     text
 }
 

@@ -30,39 +30,40 @@ fn add_assessments<K: Assessed>(table: &mut Table, inventory: &Inventory) {
     let now = clock::now();
     // kubectl shows `Healthy`, and for machines `Talos`, after `Age`. Scripts expect `State` in
     // that position, so these columns are removed here and appended again later.
-    table.remove("Healthy");
+    table.remove_column("Healthy");
     if K::KIND == TalosMachine::KIND {
-        table.remove("Talos");
-        add_state(table, |name| inventory.machine(name, now));
+        table.remove_column("Talos");
+        set_ready_and_state(table, |name| inventory.machine(name, now));
         // A host name from DHCP or the platform is not in the spec, so use the name of the Node.
-        table.set("Hostname", |name, declared| {
-            if declared.is_empty() {
+        table.set_column("Hostname", |name, in_spec| {
+            if in_spec.is_empty() {
                 inventory.node(name).unwrap_or_default().to_owned()
             } else {
-                declared.to_owned()
+                in_spec.to_owned()
             }
         });
     } else if K::KIND == TalosCluster::KIND {
-        for (product, column) in ["Talos", "Kubernetes"].into_iter().enumerate() {
-            table.remove(&format!("Running-{column}"));
-            table.set(column, |name, wanted| {
-                versions_cell(&inventory.versions(name)[product], wanted)
+        // `versions` returns those of Talos first, and then those of Kubernetes.
+        for (index, column) in ["Talos", "Kubernetes"].into_iter().enumerate() {
+            table.remove_column(&format!("Running-{column}"));
+            table.set_column(column, |name, in_spec| {
+                versions_cell(&inventory.versions(name)[index], in_spec)
             });
         }
-        table.set("Reason", |name, _| inventory.cluster(name, now).reason);
-        add_state(table, |name| inventory.cluster(name, now));
-        table.set("Healthy", |name, _| inventory.healthy_machines(name, now));
+        table.set_column("Reason", |name, _| inventory.cluster(name, now).reason);
+        set_ready_and_state(table, |name| inventory.cluster(name, now));
+        table.set_column("Healthy", |name, _| inventory.healthy_machines(name, now));
     } else {
-        table.set("State", |name, _| {
+        table.set_column("State", |name, _| {
             inventory.other(K::KIND, name).word.to_owned()
         });
     }
     if K::KIND == TalosAccessRequest::KIND {
-        // Show `Pending` only while a request waits for an approver. An inspection needs no
-        // approval, and an expired request will never get one.
-        table.set("Approval", |name, approval| {
-            let waits = inventory.other(K::KIND, name).level == Level::Waiting;
-            let cell = if approval == "Pending" && !waits {
+        // Show `Pending` only while a request waits for an approver. A request that only inspects
+        // machines needs no approval, and an expired request will never get one.
+        table.set_column("Approval", |name, approval| {
+            let awaits_approver = inventory.other(K::KIND, name).level == Level::Waiting;
+            let cell = if approval == "Pending" && !awaits_approver {
                 "None"
             } else {
                 approval
@@ -74,10 +75,11 @@ fn add_assessments<K: Assessed>(table: &mut Table, inventory: &Inventory) {
 
 /// Adds the Talos version that each machine runs. A wide table also gets the Kubernetes version.
 fn add_versions(table: &mut Table, inventory: &Inventory, is_wide: bool) {
+    // The columns are in the order in which `machine_versions` returns the versions.
     let columns = std::iter::once("Talos").chain(is_wide.then_some("Kubernetes"));
-    for (product, column) in columns.enumerate() {
-        table.set(column, |name, _| {
-            let version = inventory.machine_versions(name)[product];
+    for (index, column) in columns.enumerate() {
+        table.set_column(column, |name, _| {
+            let version = inventory.machine_versions(name)[index];
             version.unwrap_or_default().to_owned()
         });
     }
@@ -86,7 +88,7 @@ fn add_versions(table: &mut Table, inventory: &Inventory, is_wide: bool) {
 /// Adds the column `Healthy` to a table of machines.
 fn add_health(table: &mut Table, inventory: &Inventory) {
     let now = clock::now();
-    table.set("Healthy", |name, _| {
+    table.set_column("Healthy", |name, _| {
         let cell = match inventory.is_healthy(name, now) {
             Some(true) => "True",
             Some(false) => "False",
@@ -97,8 +99,8 @@ fn add_health(table: &mut Table, inventory: &Inventory) {
 }
 
 /// Sets the column `Ready`, and adds `State`. Each cell is one word, for scripts that split lines.
-fn add_state(table: &mut Table, assess: impl Fn(&str) -> Assessment) {
-    table.set("Ready", |name, _| {
+fn set_ready_and_state(table: &mut Table, assess: impl Fn(&str) -> Assessment) {
+    table.set_column("Ready", |name, _| {
         let ready = match assess(name).level {
             Level::Working => "True",
             Level::NotKnown => "Unknown",
@@ -106,5 +108,5 @@ fn add_state(table: &mut Table, assess: impl Fn(&str) -> Assessment) {
         };
         ready.to_owned()
     });
-    table.set("State", |name, _| assess(name).word.to_owned());
+    table.set_column("State", |name, _| assess(name).word.to_owned());
 }

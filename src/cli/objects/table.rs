@@ -16,8 +16,12 @@ use kube::core::{ObjectMeta, Request};
 use serde::Deserialize;
 use serde_json::Value;
 
-/// Media type of a list as a table.
-const TABLE: &str = "application/json;as=Table;g=meta.k8s.io;v=v1";
+/// The `Accept` header that makes the API server send a list as a table.
+const TABLE_MEDIA_TYPE: &str = "application/json;as=Table;g=meta.k8s.io;v=v1";
+/// The priority of a column that every table shows.
+const ALWAYS_SHOWN: i32 = 0;
+/// A priority of a column that only `-o wide` shows.
+const ONLY_WIDE: i32 = 1;
 
 /// A table of objects, as the API server sends it.
 #[derive(Debug, Deserialize)]
@@ -64,7 +68,7 @@ impl Column {
     fn new(name: &str) -> Self {
         Self {
             name: name.to_owned(),
-            priority: 0,
+            priority: ALWAYS_SHOWN,
         }
     }
 }
@@ -91,7 +95,7 @@ impl Table {
         let mut request = Request::new(K::url_path(&(), Some(namespace)))
             .list(selector)
             .map_err(kube::Error::BuildRequest)?;
-        let table = HeaderValue::from_static(TABLE);
+        let table = HeaderValue::from_static(TABLE_MEDIA_TYPE);
         request.headers_mut().insert(ACCEPT, table);
         bounded("reading the objects", client.request(request)).await
     }
@@ -106,13 +110,13 @@ impl Table {
     pub fn sort_by(&mut self, names: &[&str]) {
         let columns: Vec<_> = names
             .iter()
-            .filter_map(|name| self.position(name))
+            .filter_map(|name| self.column_index(name))
             .collect();
         let key = |row: &Row| {
             columns
                 .iter()
-                .map(|at| text(row.cells.get(*at)))
-                .map(|cell| (cell.is_empty(), padded(&cell)))
+                .map(|index| cell_text(row.cells.get(*index)))
+                .map(|cell| (cell.is_empty(), natural_sort_key(&cell)))
                 .collect::<Vec<_>>()
         };
         self.rows.get_or_insert_default().sort_by_cached_key(key);
@@ -140,65 +144,66 @@ impl Table {
 
     /// Shows a column even without `-o wide`, if its cells are not all equal.
     pub fn show_if_different(&mut self, name: &str) {
-        let Some(at) = self.position(name) else {
+        let Some(index) = self.column_index(name) else {
             return;
         };
         let mut pairs = self.rows.as_deref().unwrap_or_default().windows(2);
-        if pairs.any(|pair| pair[0].cells.get(at) != pair[1].cells.get(at)) {
-            self.column_definitions[at].priority = 0;
+        if pairs.any(|pair| pair[0].cells.get(index) != pair[1].cells.get(index)) {
+            self.column_definitions[index].priority = ALWAYS_SHOWN;
         }
     }
 
     /// Sets every cell of a column, and appends the column if it is new. `cell` gets the name of
     /// the row's object and the current text of the cell, and returns the new text.
-    pub fn set(&mut self, name: &str, cell: impl Fn(&str, &str) -> String) {
-        let at = self.position(name).unwrap_or_else(|| {
+    pub fn set_column(&mut self, name: &str, cell: impl Fn(&str, &str) -> String) {
+        let index = self.column_index(name).unwrap_or_else(|| {
             self.column_definitions.push(Column::new(name));
             self.column_definitions.len() - 1
         });
         for row in self.rows.iter_mut().flatten() {
             row.cells.resize(self.column_definitions.len(), Value::Null);
+            // The API server puts the name of the object in the first column.
             let object_name = row.cells[0].as_str().unwrap_or_default();
-            let current = row.cells[at].as_str().unwrap_or_default();
+            let current = row.cells[index].as_str().unwrap_or_default();
             let value = cell(object_name, current);
-            row.cells[at] = value.into();
+            row.cells[index] = value.into();
         }
     }
 
     /// Keeps only the named columns, in the order of `names`. Unknown names are ignored.
-    pub fn keep(&mut self, names: &[&str]) {
+    pub fn keep_columns(&mut self, names: &[&str]) {
         let kept: Vec<_> = names
             .iter()
-            .filter_map(|name| Some((*name, self.position(name)?)))
+            .filter_map(|name| Some((*name, self.column_index(name)?)))
             .collect();
         self.column_definitions = kept.iter().map(|(name, _)| Column::new(name)).collect();
         for row in self.rows.iter_mut().flatten() {
             row.cells = kept
                 .iter()
-                .map(|(_, at)| row.cells.get(*at).cloned().unwrap_or_default())
+                .map(|(_, index)| row.cells.get(*index).cloned().unwrap_or_default())
                 .collect();
         }
     }
 
     /// Keeps only the rows that have `value` in `column`.
-    pub fn select(&mut self, column: &str, value: &str) {
-        let at = self.position(column);
+    pub fn keep_rows_where(&mut self, column: &str, value: &str) {
+        let index = self.column_index(column);
         self.rows
             .get_or_insert_default()
-            .retain(|row| text(at.and_then(|at| row.cells.get(at))) == value);
+            .retain(|row| cell_text(index.and_then(|index| row.cells.get(index))) == value);
     }
 
     /// Shows a column only with `-o wide`, if its cells are all equal.
     pub fn hide_if_equal(&mut self, name: &str) {
-        if let Some(at) = self.position(name) {
-            self.column_definitions[at].priority = 1;
+        if let Some(index) = self.column_index(name) {
+            self.column_definitions[index].priority = ONLY_WIDE;
         }
         self.show_if_different(name);
     }
 
     /// Returns the width of the longest line, without the columns that only `-o wide` shows.
     pub fn width(&self) -> usize {
-        self.lines(false)
+        self.lines()
             .iter()
             .map(|line| columns(line))
             .max()
@@ -206,40 +211,51 @@ impl Table {
     }
 
     /// Removes a column, if the table has it.
-    pub fn remove(&mut self, name: &str) {
-        let Some(at) = self.position(name) else {
+    pub fn remove_column(&mut self, name: &str) {
+        let Some(index) = self.column_index(name) else {
             return;
         };
         for row in self.rows.iter_mut().flatten() {
             row.cells.resize(self.column_definitions.len(), Value::Null);
-            row.cells.remove(at);
+            row.cells.remove(index);
         }
-        self.column_definitions.remove(at);
+        self.column_definitions.remove(index);
     }
 
-    fn position(&self, name: &str) -> Option<usize> {
+    fn column_index(&self, name: &str) -> Option<usize> {
         self.column_definitions
             .iter()
             .position(|column| column.name == name)
     }
 
-    /// Formats the table with its header.
-    pub fn lines(&self, wide: bool) -> Vec<String> {
+    /// Formats the table with its header, without the columns that only `-o wide` shows.
+    pub fn lines(&self) -> Vec<String> {
+        self.format_columns(|column| column.priority == ALWAYS_SHOWN)
+    }
+
+    /// Formats the table with its header and all columns.
+    pub fn wide_lines(&self) -> Vec<String> {
+        self.format_columns(|_| true)
+    }
+
+    fn format_columns(&self, is_shown: impl Fn(&Column) -> bool) -> Vec<String> {
         let shown: Vec<_> = self
             .column_definitions
             .iter()
             .enumerate()
-            .filter(|(_, column)| wide || column.priority == 0)
+            .filter(|(_, column)| is_shown(column))
             .collect();
         let header = shown.iter().map(|(_, column)| column.name.to_uppercase());
         let mut lines: Vec<Vec<String>> = vec![header.collect()];
         lines.extend(self.rows.iter().flatten().map(|row| {
-            let cells = shown.iter().map(|(at, _)| text(row.cells.get(*at)));
+            let cells = shown
+                .iter()
+                .map(|(index, _)| cell_text(row.cells.get(*index)));
             cells.collect()
         }));
-        let width = |at: usize| lines.iter().map(|line| columns(&line[at])).max();
+        let width = |index: usize| lines.iter().map(|line| columns(&line[index])).max();
         let widths: Vec<usize> = (0..shown.len())
-            .map(|at| width(at).unwrap_or_default())
+            .map(|index| width(index).unwrap_or_default())
             .collect();
         let aligned = lines.iter().map(|line| {
             let cells: Vec<_> = line
@@ -253,14 +269,14 @@ impl Table {
     }
 }
 
-/// Gives all numbers in a text the same width, so that `cp-2` sorts before `cp-10`.
-fn padded(text: &str) -> Vec<u8> {
-    const WIDTH: usize = 20;
+/// Pads all numbers in a text with zeros to the same width, so that `cp-2` sorts before `cp-10`.
+fn natural_sort_key(text: &str) -> Vec<u8> {
+    const NUMBER_WIDTH: usize = 20;
     let both_digits = |left: &u8, right: &u8| left.is_ascii_digit() && right.is_ascii_digit();
     let mut padded = Vec::new();
     for part in text.as_bytes().chunk_by(both_digits) {
         if part[0].is_ascii_digit() {
-            padded.resize(padded.len() + WIDTH.saturating_sub(part.len()), b'0');
+            padded.resize(padded.len() + NUMBER_WIDTH.saturating_sub(part.len()), b'0');
         }
         padded.extend(part);
     }
@@ -268,7 +284,7 @@ fn padded(text: &str) -> Vec<u8> {
 }
 
 /// Returns the text of a cell, with hidden characters escaped. A missing value gives an empty text.
-fn text(cell: Option<&Value>) -> String {
+fn cell_text(cell: Option<&Value>) -> String {
     match cell {
         None | Some(Value::Null) => String::new(),
         Some(Value::String(text)) => escape(text).into_owned(),
@@ -304,13 +320,13 @@ mod tests {
             "prod         False   41d",
             r"a\u{202e}b           5",
         ];
-        assert_eq!(table.lines(false), narrow);
+        assert_eq!(table.lines(), narrow);
         let wide = [
             "NAME         REASON     READY   AGE",
             "prod         Conflict   False   41d",
             r"a\u{202e}b                      5",
         ];
-        assert_eq!(table.lines(true), wide);
+        assert_eq!(table.wide_lines(), wide);
     }
 
     #[test]
@@ -327,9 +343,9 @@ mod tests {
         });
         let mut table: Table = serde_json::from_value(table).expect("a table");
         table.sort_by(&["Cluster", "Unknown", "Host"]);
-        assert_eq!(table.lines(false), ["HOST", "w", "", "cp-2", "cp-10"]);
+        assert_eq!(table.lines(), ["HOST", "w", "", "cp-2", "cp-10"]);
         table.show_if_different("Cluster");
-        assert_eq!(table.lines(false)[4], "prod      cp-10");
+        assert_eq!(table.lines()[4], "prod      cp-10");
     }
 
     #[test]
@@ -345,7 +361,7 @@ mod tests {
         table.sort_by_creation();
         table.add_requesters(RequesterFormat::UserName);
         let want = ["NAME      REQUESTER", "upgrade", "reboot    alice"];
-        assert_eq!(table.lines(false), want);
+        assert_eq!(table.lines(), want);
     }
 
     #[test]

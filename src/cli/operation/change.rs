@@ -27,7 +27,7 @@ pub async fn pause(args: &PauseArgs) -> anyhow::Result<Outcome> {
         "{} pauses before its next request to a machine, which may leave one drained",
         resource_name(&paused)
     );
-    Screen::new(false).print(&[Line::step(Label::Done, text)])?;
+    Screen::on_stdout().print(&[Line::step(Label::Done, text)])?;
     Ok(Outcome::Done)
 }
 
@@ -61,7 +61,7 @@ pub async fn resume(args: &ResumeArgs) -> anyhow::Result<Outcome> {
         ),
         (None, None) => format!("{} resumed", resource_name(&resumed)),
     };
-    let mut screen = Screen::new(watch.end.output.is_some());
+    let mut screen = Screen::on_stderr_if(watch.end.output.is_some());
     screen.print(&[Line::step(Label::Request, text)])?;
     if let Some(warning) = operation::resume_warning(&found) {
         screen.print(&[Line::step(Label::Warning, warning)])?;
@@ -92,7 +92,7 @@ pub async fn cancel(args: &CancelArgs) -> anyhow::Result<Outcome> {
     let found = find_operation(&client, kube.namespace(), &args.operation.name).await?;
     refuse_completed(&found)?;
     operation::delete(&client, &found, true).await?;
-    let mut screen = Screen::new(false);
+    let mut screen = Screen::on_stdout();
     screen.print(&[Line::step(
         Label::Warning,
         format!("this cancels {}", operation::headline(&found)),
@@ -157,7 +157,7 @@ pub async fn confirm_findings(args: &ConfirmArgs) -> anyhow::Result<Outcome> {
         let cluster = Some(found.spec.cluster_ref.name.as_str());
         permission::require::<TalosCluster>(&client, namespace, &["update"], cluster).await?;
     }
-    let mut screen = Screen::new(watch.end.output.is_some());
+    let mut screen = Screen::on_stderr_if(watch.end.output.is_some());
     for finding in &findings {
         screen.print(&[Line::step(Label::Warning, visible(finding))])?;
     }

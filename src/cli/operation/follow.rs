@@ -22,7 +22,7 @@ pub async fn follow(args: &FollowArgs) -> anyhow::Result<Outcome> {
     let kube = &args.end.kube;
     let client = kube.client().await?;
     let found = find_operation(&client, kube.namespace(), &args.name).await?;
-    let screen = Screen::new(args.end.output.is_some());
+    let screen = Screen::on_stderr_if(args.end.output.is_some());
     until_ended(&client, found, &args.end, screen).await
 }
 

@@ -1,4 +1,4 @@
-//! The flags that select the machines of a rollout.
+//! The flags of a rolling reboot or upgrade: which machines it includes, and how they go down.
 
 use crate::actions::operation::ClusterRequest;
 use crate::cli::objects::{find_machine, machine_name};
@@ -16,7 +16,7 @@ pub struct RolloutArgs {
     #[arg(long, value_name = "controlplane|worker", value_parser = crate::cli::machine::role)]
     role: Option<MachineRole>,
     /// Only the machines whose TalosMachine has these labels: KEY=VALUE, KEY!=VALUE, KEY or !KEY.
-    #[arg(short = 'l', long, value_name = "LABEL,...", value_delimiter = ',', value_parser = requirement)]
+    #[arg(short = 'l', long, value_name = "LABEL,...", value_delimiter = ',', value_parser = parse_requirement)]
     selector: Vec<LabelRequirement>,
     /// Maximum number of workers that are down at the same time [default: 1].
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(i32).range(1..=100))]
@@ -73,22 +73,28 @@ impl RolloutArgs {
 }
 
 /// Parses one term of `--selector`, in the syntax of kubectl.
-fn requirement(text: &str) -> Result<LabelRequirement, String> {
+fn parse_requirement(text: &str) -> Result<LabelRequirement, String> {
     let text = text.trim();
-    let (key, operator, value) = match (text.split_once('='), text.strip_prefix('!')) {
-        (Some((key, value)), _) => match key.strip_suffix('!') {
+    let (key, operator, value) = if let Some((key, value)) = text.split_once('=') {
+        match key.strip_suffix('!') {
             Some(key) => (key, LabelOperator::NotIn, Some(value)),
+            // `KEY==VALUE` means the same as `KEY=VALUE`.
             None => (key, LabelOperator::In, Some(value.trim_start_matches('='))),
-        },
-        (None, Some(key)) => (key, LabelOperator::DoesNotExist, None),
-        (None, None) => (text, LabelOperator::Exists, None),
+        }
+    } else if let Some(key) = text.strip_prefix('!') {
+        (key, LabelOperator::DoesNotExist, None)
+    } else {
+        (text, LabelOperator::Exists, None)
     };
-    let is_plain = |text: &str| {
+    let has_only_label_characters = |text: &str| {
         text.trim()
             .chars()
             .all(|character| character.is_ascii_alphanumeric() || "-_./".contains(character))
     };
-    if key.trim().is_empty() || !is_plain(key) || !value.is_none_or(is_plain) {
+    if key.trim().is_empty()
+        || !has_only_label_characters(key)
+        || !value.is_none_or(has_only_label_characters)
+    {
         return Err("must be KEY=VALUE, KEY!=VALUE, KEY or !KEY".to_owned());
     }
     Ok(LabelRequirement {
@@ -121,7 +127,7 @@ mod tests {
             ("=7", None),
             ("", None),
         ] {
-            let found = requirement(text)
+            let found = parse_requirement(text)
                 .map(|term| format!("{} {:?} {:?}", term.key, term.operator, term.values));
             assert_eq!(found.ok().as_deref(), want, "{text}");
         }

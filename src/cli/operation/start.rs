@@ -19,7 +19,7 @@ use kube::{Client, ResourceExt as _};
 
 /// Starts the operation, and follows it with `--watch`.
 pub async fn start(client: &Client, plan: &Plan, start: &StartArgs) -> anyhow::Result<Outcome> {
-    let mut screen = Screen::new(start.watch.end.output.is_some());
+    let mut screen = Screen::on_stderr_if(start.watch.end.output.is_some());
     let mut plan = plan.clone();
     if let Some(outcome) = Box::pin(confirm(client, &mut plan, start, &mut screen)).await? {
         return Ok(outcome);
@@ -128,12 +128,12 @@ fn described(preview: &Preview) -> Vec<Line> {
                 steps.join(", "),
             ]
         });
-        let table = Table::new(["batch", "machines", "steps"], rows).lines(false);
+        let table = Table::new(["batch", "machines", "steps"], rows).lines();
         lines.extend(table.iter().map(|it| Line::Plain(format!("  {it}"))));
     }
     if !preview.upgrades.is_empty() {
         let rows = preview.upgrades.iter().map(MachineUpgrade::cells);
-        let table = Table::new(["machine", "from", "to", "extensions"], rows).lines(false);
+        let table = Table::new(["machine", "from", "to", "extensions"], rows).lines();
         lines.push(Line::Plain(String::new()));
         lines.extend(table.iter().map(|it| Line::Plain(format!("  {it}"))));
         lines.push(Line::Plain(String::new()));

@@ -24,7 +24,7 @@ pub async fn reclaim(args: ReclaimArgs) -> anyhow::Result<Outcome> {
     let talosconfig = start::read_talosconfig(&args).await?;
     // From here on, objects may be created.
     let mut interrupts = Interrupts::new().context("listening for signals")?;
-    let mut screen = Screen::new(args.output.is_some());
+    let mut screen = Screen::on_stderr_if(args.output.is_some());
     let started = start::start(&client, &args, talosconfig, &mut screen, &mut interrupts);
     let started = match Box::pin(started).await? {
         ControlFlow::Continue(started) => started,

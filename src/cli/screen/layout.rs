@@ -1,4 +1,6 @@
-//! Lays out the views of `actions` for a terminal, without colours.
+//! Lays out the description of an object for a terminal, without colours.
+//!
+//! The module `actions` builds such a description as a [`View`]: rows with a label and values.
 
 use crate::actions::machine::inspection::InspectionView;
 use crate::actions::text::rows::{Row, Values, paragraph};
@@ -6,14 +8,14 @@ use crate::actions::text::{columns, lay_out};
 use crate::actions::view::View;
 
 /// Width of the labels.
-const LABEL: usize = 12;
+const LABEL_WIDTH: usize = 12;
 /// Width of the values. A longer value continues on the next line.
-const VALUE: usize = 76;
+const VALUE_WIDTH: usize = 76;
 
 impl View {
     /// Returns the lines of the view on a terminal.
     pub fn lines(&self) -> Vec<String> {
-        lines(&self.rows, [paragraph("next", &self.next)])
+        rows_and_notes(&self.rows, [paragraph("next", &self.next)])
     }
 }
 
@@ -22,12 +24,12 @@ impl InspectionView {
     pub fn lines(&self) -> Vec<String> {
         let warnings = self.warnings.iter().map(|text| paragraph("warning", text));
         let refusals = self.refusals.iter().map(|text| paragraph("refused", text));
-        lines(&self.rows, warnings.chain(refusals))
+        rows_and_notes(&self.rows, warnings.chain(refusals))
     }
 }
 
 /// Returns the lines of the rows, followed by the notes. An empty line comes before each note.
-fn lines(rows: &[Row], notes: impl IntoIterator<Item = Row>) -> Vec<String> {
+fn rows_and_notes(rows: &[Row], notes: impl IntoIterator<Item = Row>) -> Vec<String> {
     let mut lines: Vec<_> = rows.iter().flat_map(Row::lines).collect();
     for note in notes {
         lines.push(String::new());
@@ -43,7 +45,7 @@ impl Row {
         let labels = std::iter::once(self.label).chain(std::iter::repeat(""));
         labels
             .zip(self.values.clone())
-            .map(|(label, value)| format!("  {label:LABEL$}{value}"))
+            .map(|(label, value)| format!("  {label:LABEL_WIDTH$}{value}"))
             .collect()
     }
 }
@@ -56,21 +58,22 @@ impl IntoIterator for Values {
     fn into_iter(self) -> Self::IntoIter {
         let lines = match self {
             Self::Separate(values) => values,
-            Self::Text(text) => lay_out(&text, VALUE),
-            Self::List(entries) => fill(entries),
-            Self::Described(pairs) => align(&pairs),
+            Self::Text(text) => lay_out(&text, VALUE_WIDTH),
+            Self::List(entries) => join_and_wrap(entries),
+            Self::Described(pairs) => two_columns(&pairs),
         };
         lines.into_iter()
     }
 }
 
 /// Joins the entries with commas, and starts a new line when the next entry does not fit.
-fn fill(entries: Vec<String>) -> Vec<String> {
+fn join_and_wrap(entries: Vec<String>) -> Vec<String> {
+    const SEPARATOR: &str = ", ";
     let mut lines: Vec<String> = Vec::new();
     for entry in entries {
         match lines.last_mut() {
-            Some(line) if columns(line) + 2 + columns(&entry) <= VALUE => {
-                line.push_str(", ");
+            Some(line) if columns(line) + SEPARATOR.len() + columns(&entry) <= VALUE_WIDTH => {
+                line.push_str(SEPARATOR);
                 line.push_str(&entry);
             }
             Some(line) => {
@@ -87,7 +90,7 @@ fn fill(entries: Vec<String>) -> Vec<String> {
 }
 
 /// Puts names and their descriptions in two columns.
-fn align(pairs: &[(String, String)]) -> Vec<String> {
+fn two_columns(pairs: &[(String, String)]) -> Vec<String> {
     let width = pairs
         .iter()
         .map(|(name, _)| columns(name))

@@ -124,15 +124,26 @@ pub struct Screen {
 }
 
 impl Screen {
-    /// Creates a screen. With `objects_on_stdout`, it writes to standard error.
-    pub fn new(objects_on_stdout: bool) -> Self {
-        let terminal = if objects_on_stdout {
+    /// Creates a screen that writes to standard output.
+    pub fn on_stdout() -> Self {
+        Self::on_stderr_if(false)
+    }
+
+    /// Creates a screen that writes to standard error.
+    pub fn on_stderr() -> Self {
+        Self::on_stderr_if(true)
+    }
+
+    /// Creates a screen that writes to standard error if the command prints data, such as an object
+    /// or a file, on standard output. Otherwise, the screen writes to standard output.
+    pub fn on_stderr_if(stdout_has_data: bool) -> Self {
+        let terminal = if stdout_has_data {
             std::io::stderr().is_terminal()
         } else {
             std::io::stdout().is_terminal()
         };
         Self {
-            to_stderr: objects_on_stdout,
+            to_stderr: stdout_has_data,
             colours: terminal && colours_wanted(|name| std::env::var(name).ok()),
             spinner: (terminal && std::io::stderr().is_terminal()).then(ProgressBar::hidden),
         }
