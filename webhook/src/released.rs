@@ -384,20 +384,20 @@ impl<K: InPart> Guards for K {
 impl Denial {
     /// The reason of the Status.
     pub fn reason(&self) -> &'static str {
-        self.current().reason()
+        self.to_current().reason()
     }
 
     /// The HTTP code of the Status.
     pub fn code(&self) -> i32 {
-        self.current().status("", "").code.unwrap_or_default()
+        self.to_current().status("", "").code.unwrap_or_default()
     }
 
     /// The message for an object of `kind` with this name, in the format of the API server.
     pub fn message(&self, kind: &str, name: &str) -> String {
-        self.current().message(kind, name)
+        self.to_current().message(kind, name)
     }
 
-    fn current(&self) -> denial::Denial {
+    fn to_current(&self) -> denial::Denial {
         match self.clone() {
             Self::Forbidden(why) => denial::Denial::Forbidden(why),
             Self::Invalid(errors) => denial::Denial::Invalid(errors),
@@ -436,11 +436,13 @@ macro_rules! judged {
             }
 
             fn audit(facts: &Facts<Self>) -> Vec<(&'static str, String)> {
-                <Self as AdmissionKind>::audit(&current(facts))
+                <Self as AdmissionKind>::audit(&to_current_facts(facts))
             }
 
             fn verdict(snapshot: &Snapshot<Self>) -> Verdict {
-                run::<Self>(current(&snapshot.facts), snapshot.findings.clone()).0
+                let facts = to_current_facts(&snapshot.facts);
+                let (verdict, _) = apply_rules::<Self>(facts, snapshot.findings.clone());
+                verdict
             }
         }
     )*};
@@ -458,7 +460,7 @@ judged!(
 );
 
 /// Converts the facts for the current rules.
-fn current<K, R>(facts: &Facts<R>) -> request::Facts<K>
+fn to_current_facts<K, R>(facts: &Facts<R>) -> request::Facts<K>
 where
     K: AdmissionKind,
     R: Judged<Spec = K::Spec, Status = K::Status>,
@@ -504,7 +506,7 @@ where
     K: AdmissionKind,
     R: Judged<Spec = K::Spec, Status = K::Status>,
 {
-    let facts = current::<K, R>(facts);
+    let facts = to_current_facts::<K, R>(facts);
     let verb = K::permission(&facts).map(|needed| Verb {
         verb: needed.verb,
         resource: needed.resource,
@@ -516,6 +518,7 @@ where
         secret_access: Some(Ok(Access::Allowed)),
         ..Findings::default()
     };
+    let (_, asked) = apply_rules(facts, findings);
     Questions {
         verb,
         clusters: true,
@@ -524,20 +527,23 @@ where
         operations: vec![Selector::All],
         storages: vec![Selector::All],
         terminating: true,
-        ..run(facts, findings).1
+        ..asked
     }
 }
 
 /// Applies the rules. Returns the verdict, and the names that were looked up.
-fn run<K: AdmissionKind>(facts: request::Facts<K>, findings: Findings) -> (Verdict, Questions) {
-    let port = Arc::new(Port {
+fn apply_rules<K: AdmissionKind>(
+    facts: request::Facts<K>,
+    findings: Findings,
+) -> (Verdict, Questions) {
+    let adapter = Arc::new(FindingsAdapter {
         findings,
         asked: Mutex::default(),
     });
     let state = WebhookState::new(
         Settings::new(&facts.ichor_namespace),
-        port.clone(),
-        port.clone(),
+        adapter.clone(),
+        adapter.clone(),
         Caches::default(),
         Metrics::without_series(&mut Registry::default()),
     );
@@ -568,18 +574,18 @@ fn run<K: AdmissionKind>(facts: request::Facts<K>, findings: Findings) -> (Verdi
         denial: outcome.err().map(Denial::of),
         audit,
     };
-    let asked = port.asked().clone();
+    let asked = adapter.asked().clone();
     (verdict, asked)
 }
 
 /// Serves the lookups of the rules from the caller's findings, and records the names that they ask
 /// for.
-struct Port {
+struct FindingsAdapter {
     findings: Findings,
     asked: Mutex<Questions>,
 }
 
-impl Port {
+impl FindingsAdapter {
     fn asked(&self) -> MutexGuard<'_, Questions> {
         self.asked.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -588,7 +594,7 @@ impl Port {
         let found = self.findings.clone();
         Ok(match resource {
             "talosclusters" => {
-                let mut all = values(&or_empty(found.clusters)?);
+                let mut all = to_json_values(&or_empty(found.clusters)?);
                 match found.cluster.transpose()? {
                     Some(ClusterLookup::Found(cluster)) => all.push(json!(cluster)),
                     Some(ClusterLookup::Missing { existing }) if all.is_empty() => {
@@ -608,11 +614,11 @@ impl Port {
             }
             "talosmachines" => {
                 let Candidates { machines, others } = or_empty(found.called)?;
-                values(&[or_empty(found.machines)?, machines, others].concat())
+                to_json_values(&[or_empty(found.machines)?, machines, others].concat())
             }
-            "machinereclaims" => values(&or_empty(found.reclaims)?),
-            "talosoperations" => values(&or_empty(found.operations)?),
-            "talosstorages" => values(&or_empty(found.storages)?),
+            "machinereclaims" => to_json_values(&or_empty(found.reclaims)?),
+            "talosoperations" => to_json_values(&or_empty(found.operations)?),
+            "talosstorages" => to_json_values(&or_empty(found.storages)?),
             "talosetcdbackups" => or_empty(found.backup)?
                 .iter()
                 .map(|backup| json!(backup))
@@ -627,12 +633,12 @@ fn or_empty<T: Default>(answer: Answer<T>) -> Result<T, LookupError> {
     answer.unwrap_or_else(|| Ok(T::default()))
 }
 
-fn values<K: Serialize>(objects: &[Seen<K>]) -> Vec<Value> {
+fn to_json_values<K: Serialize>(objects: &[Seen<K>]) -> Vec<Value> {
     objects.iter().map(|object| json!(object.0)).collect()
 }
 
 #[async_trait]
-impl AccessReviewer for Port {
+impl AccessReviewer for FindingsAdapter {
     async fn review(&self, question: AccessQuestion<'_>) -> Result<Access, LookupError> {
         let answer = match question.resource {
             "secrets" => &self.findings.secret_access,
@@ -643,7 +649,7 @@ impl AccessReviewer for Port {
 }
 
 #[async_trait]
-impl References for Port {
+impl References for FindingsAdapter {
     async fn list(
         &self,
         _: &str,

@@ -49,7 +49,7 @@ impl DryRun {
         settings.request_timeout = TIMEOUT;
         let caches = fixed::caches(&objects);
         let metrics = Metrics::register(&mut Registry::default());
-        let stored = Arc::new(Stored(objects));
+        let stored = Arc::new(FakeApiServer(objects));
         Self(lazy_router(WebhookState::new(
             settings,
             stored.clone(),
@@ -65,8 +65,9 @@ impl DryRun {
         self.admit(&Value::Null, object).await
     }
 
-    /// Reviews any request, and sets the defaults of `object`. `old` is null for a creation, and
-    /// `object` is null for a deletion. Returns the warnings, or the reasons for the denial.
+    /// Reviews a creation, an update or a deletion, and writes the defaults into `object`. Pass
+    /// null as `old` for a creation, and null as `object` for a deletion. Returns the warnings if
+    /// the request is allowed, and otherwise the reasons for the denial.
     pub async fn admit(
         &self,
         old: &Value,
@@ -99,6 +100,7 @@ impl DryRun {
             .ok_or_else(unreadable)?;
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
         if response["allowed"] == true {
+            // Files may still contain variables, which a tool such as Flux replaces later.
             warnings.retain(|warning| warning.kind != WarningKind::Variable);
             return Ok(warnings);
         }
@@ -160,17 +162,17 @@ fn decode_patch(response: &Value) -> Option<json_patch::Patch> {
 }
 
 /// Stands in for the API server. It has the stored objects by resource, and allows every access.
-struct Stored(BTreeMap<&'static str, Vec<Value>>);
+struct FakeApiServer(BTreeMap<&'static str, Vec<Value>>);
 
 #[async_trait]
-impl AccessReviewer for Stored {
+impl AccessReviewer for FakeApiServer {
     async fn review(&self, _: AccessQuestion<'_>) -> Result<Access, LookupError> {
         Ok(Access::Allowed)
     }
 }
 
 #[async_trait]
-impl References for Stored {
+impl References for FakeApiServer {
     async fn list(
         &self,
         _: &str,

@@ -64,8 +64,8 @@ pub(crate) fn wide_target<K: AdmissionKind>(snapshot: &Snapshot<K>) -> Option<St
     let Some(new) = new else {
         return Some("spec.target was removed, so every machine of the cluster matches".to_owned());
     };
-    let old_fields = set_fields(old);
-    let new_fields = set_fields(new);
+    let old_fields = names_of_set_fields(old);
+    let new_fields = names_of_set_fields(new);
     let lost = old_fields
         .iter()
         .find(|field| !new_fields.contains(field))?;
@@ -79,7 +79,7 @@ pub(crate) fn wide_target<K: AdmissionKind>(snapshot: &Snapshot<K>) -> Option<St
 }
 
 /// Returns the fields of a target that are set.
-fn set_fields(target: &MachineTarget) -> Vec<&'static str> {
+fn names_of_set_fields(target: &MachineTarget) -> Vec<&'static str> {
     let fields = [
         ("machines", !target.machines.is_empty()),
         ("selector", target.selector.is_some()),

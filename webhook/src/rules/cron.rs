@@ -1,4 +1,4 @@
-//! Validates schedules: cron with a time zone.
+//! Validates cron schedules and their time zones.
 
 use crate::review::field::FieldError;
 use ichor_core::common::time::cron::Schedule;

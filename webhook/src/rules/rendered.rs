@@ -1,8 +1,9 @@
-//! Validates a patch, a storage or a machine by the configurations that are rendered with it
-//! [check-the-render].
+//! Validates a change of a TalosConfigPatch, a TalosStorage or a TalosMachine by rendering the
+//! configurations of the affected machines, before and after the change [check-the-render].
 //!
-//! The controller applies the same rules again before it acts. So admission may read from caches,
-//! and may skip some machines.
+//! This check only gives early feedback: the controller checks each configuration again before it
+//! sends it to a machine. It is therefore safe that admission reads from caches that may be
+//! outdated, and skips machines once its work budget is used up.
 
 use crate::lookups::{Found, Lookups};
 use crate::ports::Selector;
@@ -25,7 +26,7 @@ const WORK_BUDGET: usize = 2 << 20;
 /// Maximum length of a warning in bytes. Clients cut off longer warnings.
 const WARNING_MAX: usize = 256;
 /// The subject in the message `cannot check …`, which is returned if a lookup fails.
-pub(crate) const RENDERS: &str = "the rendered configurations";
+pub(crate) const LOOKUP_SUBJECT: &str = "the rendered configurations";
 
 /// The other objects that determine the configurations of a cluster's machines.
 #[derive(Default)]
@@ -47,14 +48,14 @@ impl Sources {
 
 /// Lists the machines of a cluster. There may be thousands, so the cache is used even if it may
 /// lack a machine that was just admitted.
-pub(crate) async fn machines(
+pub(crate) async fn list_machines(
     lookups: &Lookups<'_>,
     cluster: Option<&LocalReference>,
 ) -> Result<Found<TalosMachine>, FailedLookup> {
     let name = crate::review::object_names::named(cluster);
     let selector = name.map(|name| Selector::Field("spec.clusterRef.name", name.to_owned()));
     lookups
-        .list_others(RENDERS, selector.into_iter().collect(), &[])
+        .list_others(LOOKUP_SUBJECT, selector.into_iter().collect(), &[])
         .await
 }
 
@@ -92,7 +93,7 @@ impl<'a> Cluster<'a> {
 
     /// Assumes that the cluster changes to this contract, and that its other patches may follow
     /// later [contract-with-patches].
-    pub(crate) fn move_to(&mut self, contract: &str) {
+    pub(crate) fn assume_contract(&mut self, contract: &str) {
         self.object.to_mut().spec.version_contract = Some(contract.to_owned());
         self.is_settled = false;
     }
@@ -119,7 +120,7 @@ impl<'a> Cluster<'a> {
 
 /// Returns the machines that a target includes, as pairs for [`Cluster::judge`]. Both halves of a
 /// pair are the same, because the request changes another object, not the machine.
-pub(crate) fn targeted<'m>(
+pub(crate) fn targeted_machines<'m>(
     fleet: &Fleet<'m>,
     cluster: &LocalReference,
     target: Option<&MachineTarget>,
@@ -133,12 +134,12 @@ pub(crate) fn targeted<'m>(
         .collect()
 }
 
-/// Turns the refusals of a verdict into warnings if the object is restored. Machines may already
-/// run such an object, and the objects that complete it may be restored later
-/// [declare-in-any-order].
-pub(crate) fn excused(verdict: Option<Verdict>, is_restored: bool) -> Verdict {
+/// Turns the refusals of a verdict into warnings if `is_exempt` is true, as for an object that is
+/// restored from a backup. Machines may already run such an object, and the objects that complete
+/// it may be restored later [declare-in-any-order].
+pub(crate) fn excuse_refusals_if(verdict: Option<Verdict>, is_exempt: bool) -> Verdict {
     let mut verdict = verdict.unwrap_or_default();
-    if is_restored {
+    if is_exempt {
         let refusals = verdict.refusals.drain(..);
         let excused = refusals.map(|text| Warning::new(WarningKind::Excused, text));
         verdict.warnings.splice(..0, excused);
@@ -147,7 +148,7 @@ pub(crate) fn excused(verdict: Option<Verdict>, is_restored: bool) -> Verdict {
 }
 
 /// Returns the refusals as errors of a field.
-pub(crate) fn errors(path: &'static str, verdict: &Verdict) -> Vec<FieldError> {
+pub(crate) fn field_errors(path: &'static str, verdict: &Verdict) -> Vec<FieldError> {
     verdict
         .refusals
         .iter()
@@ -156,7 +157,7 @@ pub(crate) fn errors(path: &'static str, verdict: &Verdict) -> Vec<FieldError> {
 }
 
 /// Returns the first warning, with the number of the others.
-pub(crate) fn warning(verdict: &Verdict) -> Option<Warning> {
+pub(crate) fn summary_warning(verdict: &Verdict) -> Option<Warning> {
     let all = verdict.all_warnings();
     let (first, others) = all.split_first()?;
     let more = match others.len() {

@@ -47,13 +47,13 @@ pub(crate) fn running<'a>(
 }
 
 /// Whether a machine may run a configuration. That is true of every approved machine that is not
-/// known to be in maintenance mode.
+/// known to be in maintenance mode. A status with unreadable fields does not prove that mode.
 ///
 /// `status.appliedHash` is not checked, because a restored machine has no status, and a missing
 /// field must not weaken a rule (docs/development/threat-model.md).
 pub(crate) fn may_run(machine: &Parsed<TalosMachine>) -> bool {
-    let waits = machine.status.as_ref().is_some_and(is_in_maintenance);
-    machine.is_approved() && (!waits || !machine.is_complete())
+    let awaits_configuration = machine.status.as_ref().is_some_and(is_in_maintenance);
+    machine.is_approved() && (!awaits_configuration || !machine.is_complete())
 }
 
 /// Whether a machine is approved, and its status shows that it runs its configuration. A machine

@@ -1,24 +1,26 @@
 //! Validates the Cilium settings of a TalosCluster.
 //!
-//! The Job that applies Cilium is an administrator of the cluster. So a caller who chooses what the
-//! Job runs needs the permission to create patches.
+//! Ichor applies Cilium with a Job that has administrator rights in the managed cluster. Whoever
+//! sets `values`, `chart` or `helmImage` decides what runs with these rights, and can take over the
+//! cluster. A TalosConfigPatch gives the same power, so changing these fields requires the
+//! permission to create TalosConfigPatches.
 
 use super::{Facts, Snapshot};
 use crate::review::field::FieldError;
 use ichor_core::cilium::{values_error, values_hash};
 use ichor_crds::{CiliumSettings, GROUP, TalosClusterSpec};
 
-fn settings(spec: Option<&TalosClusterSpec>) -> Option<&CiliumSettings> {
+fn cilium_settings(spec: Option<&TalosClusterSpec>) -> Option<&CiliumSettings> {
     spec?.cni.as_ref()?.cilium.as_ref()
 }
 
 /// Validates `values`, `chart` and `helmImage`. Unchanged values and charts are not checked,
 /// because they may have been stored before these rules existed.
 pub(super) fn fields(facts: &Facts) -> Vec<FieldError> {
-    let Some(new) = settings(facts.spec()) else {
+    let Some(new) = cilium_settings(facts.spec()) else {
         return Vec::new();
     };
-    let old = settings(facts.old()).cloned().unwrap_or_default();
+    let old = cilium_settings(facts.old()).cloned().unwrap_or_default();
     let mut errors = Vec::new();
     let mut forbid = |field: &str, why: String| {
         errors.push(FieldError::forbidden(
@@ -42,7 +44,11 @@ pub(super) fn fields(facts: &Facts) -> Vec<FieldError> {
         let why = "must be the URL of a Helm repository without a password, or a reference without a tag such as oci://registry.example.com/charts/cilium";
         forbid("chart", why.to_owned());
     }
-    if new.helm_image.as_ref().is_some_and(|image| !is_word(image)) {
+    if new
+        .helm_image
+        .as_ref()
+        .is_some_and(|image| !is_literal_token(image))
+    {
         let why = "must be an image such as docker.io/alpine/helm:4.3.0";
         forbid("helmImage", why.to_owned());
     }
@@ -50,7 +56,7 @@ pub(super) fn fields(facts: &Facts) -> Vec<FieldError> {
 }
 
 /// Whether a text has only visible ASCII characters, and no `$`.
-fn is_word(text: &str) -> bool {
+fn is_literal_token(text: &str) -> bool {
     !text.contains(|character: char| !character.is_ascii_graphic() || character == '$')
 }
 
@@ -58,7 +64,7 @@ fn is_word(text: &str) -> bool {
 /// Cilium chart without a tag.
 fn is_chart(text: &str) -> bool {
     let is_reference = text.starts_with("oci://") && text.ends_with("/cilium");
-    is_word(text)
+    is_literal_token(text)
         && !text.contains('@')
         && text.rsplit('.').next() != Some("tgz")
         && (is_reference || text.starts_with("https://") || text.starts_with("http://"))
@@ -66,20 +72,20 @@ fn is_chart(text: &str) -> bool {
 
 /// Whether the request needs the permission to create patches: it changes a Cilium setting other
 /// than the version, or it changes the CNI provider while such a setting is present.
-pub(super) fn needs_right(facts: &Facts) -> bool {
-    let choice = |spec: Option<&TalosClusterSpec>| {
+pub(super) fn needs_patch_permission(facts: &Facts) -> bool {
+    let job_inputs = |spec: Option<&TalosClusterSpec>| {
         let chosen = CiliumSettings {
             version: None,
-            ..settings(spec)?.clone()
+            ..cilium_settings(spec)?.clone()
         };
         (chosen != CiliumSettings::default()).then_some((chosen, spec?.cni.as_ref()?.provider))
     };
-    facts.spec().is_some() && choice(facts.spec()) != choice(facts.old())
+    facts.spec().is_some() && job_inputs(facts.spec()) != job_inputs(facts.old())
 }
 
-/// Rejects a request for which [`needs_right`] is true if the caller may not create patches.
+/// Rejects a request for which [`needs_patch_permission`] is true if the caller may not create patches.
 pub(super) fn caller_may_patch(snapshot: &Snapshot) -> Vec<FieldError> {
-    if !snapshot.findings.lacks_patch_right {
+    if !snapshot.findings.lacks_patch_permission {
         return Vec::new();
     }
     let why = format!(

@@ -56,7 +56,7 @@ pub(crate) struct Findings {
     /// Whether the namespace is being deleted.
     terminating: bool,
     /// Whether the request needs the right to write patches, and the caller lacks it.
-    lacks_patch_right: bool,
+    lacks_patch_permission: bool,
 }
 
 impl AdmissionKind for TalosCluster {
@@ -122,7 +122,10 @@ impl AdmissionKind for TalosCluster {
             (facts.annotates(RETRY), "retry the Bootstrap of clusters"),
             (accepts(facts), "accept changes of clusters"),
             (takes_over(facts), "let Ichor manage clusters"),
-            (power::is_set(facts), "let a UPS shut clusters down"),
+            (
+                power::is_added_or_changed(facts),
+                "let a UPS shut clusters down",
+            ),
         ];
         let mut actions = actions.into_iter();
         let (_, action) = actions.find(|(is_requested, _)| *is_requested)?;
@@ -170,7 +173,7 @@ impl AdmissionKind for TalosCluster {
         let (findings, machines, patches) = join!(findings, machines, patches);
         Ok(Findings {
             machines: machines?,
-            lacks_patch_right: cilium::needs_right(facts)
+            lacks_patch_permission: cilium::needs_patch_permission(facts)
                 && !lookups.may_create("talosconfigpatches").await?,
             patches,
             ..findings?

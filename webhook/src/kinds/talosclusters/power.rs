@@ -31,7 +31,7 @@ pub(super) fn ups(facts: &Facts) -> Vec<FieldError> {
 }
 
 /// Whether `spec.powerCut` is set to a new value.
-pub(super) fn is_set(facts: &Facts) -> bool {
+pub(super) fn is_added_or_changed(facts: &Facts) -> bool {
     let [new, old] = [facts.spec(), facts.old()].map(|spec| spec?.power_cut.as_ref());
     new.is_some() && new != old
 }

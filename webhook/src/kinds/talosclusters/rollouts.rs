@@ -15,7 +15,7 @@ pub(super) fn windows(facts: &Facts) -> Vec<FieldError> {
     let mut errors = Vec::new();
     for (index, window) in spec.maintenance_windows.iter().enumerate() {
         let path = |field: &str| format!("spec.maintenanceWindows[{index}].{field}");
-        if !is_excused(facts, &window.schedule) {
+        if !is_tolerated_schedule(facts, &window.schedule) {
             errors.extend(schedule_error(path("schedule"), &window.schedule));
         }
         errors.extend(zone_error(path("timeZone"), window.time_zone.as_ref()));
@@ -23,9 +23,11 @@ pub(super) fn windows(facts: &Facts) -> Vec<FieldError> {
     errors
 }
 
-/// Whether a schedule is exempt from the strict check. Earlier releases accepted the name of a day
-/// or a month in any field, so a stored or restored schedule only has to parse.
-fn is_excused(facts: &Facts, schedule: &str) -> bool {
+/// Whether a schedule may skip the strict check of [`schedule_error`]. Earlier releases accepted
+/// the name of a day or a month in any field of a schedule. A cluster that already has such a
+/// schedule, or is restored from a backup, must still be admitted, so its schedule only has to
+/// parse.
+fn is_tolerated_schedule(facts: &Facts, schedule: &str) -> bool {
     let is_stored = facts
         .old()
         .into_iter()

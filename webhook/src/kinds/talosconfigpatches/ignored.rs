@@ -14,14 +14,14 @@ use ichor_machineconfig::{Allowed, CONTRACTS, Config, Patch, sample};
 
 /// Warns about values that Talos accepts but cannot use. The warning names the first such setting,
 /// and counts the others.
-pub(super) fn value(snapshot: &Snapshot) -> Option<Warning> {
+pub(super) fn ineffective_value(snapshot: &Snapshot) -> Option<Warning> {
     let spec = snapshot.findings.source.spec(&snapshot.facts)?;
     if !ignored::may_be_in(&spec.patch) {
         return None;
     }
-    let mut values = ignored::values(&on_sample(snapshot, spec)?);
-    // Values with a variable come last. A check of files drops warnings of the kind `Variable`, so
-    // a real mistake would be lost if such a value came first.
+    let mut values = ignored::values(&apply_to_sample(snapshot, spec)?);
+    // Values with an unexpanded variable come last. The offline check of files drops warnings of
+    // the kind `Variable`, so a real mistake would be lost if such a value came first.
     values.sort_by_key(|value| value.has_variable);
     let (first, others) = values.split_first()?;
     let more = match others.len() {
@@ -42,7 +42,7 @@ pub(super) fn value(snapshot: &Snapshot) -> Option<Warning> {
 
 /// Warns if the patch sets an installer image with another schematic. With talosctl, that is the
 /// way to get other extensions, but Ichor's upgrades ignore it.
-pub(super) fn schematic(snapshot: &Snapshot) -> Option<Warning> {
+pub(super) fn ignored_schematic(snapshot: &Snapshot) -> Option<Warning> {
     let findings = &snapshot.findings;
     let spec = findings.source.spec(&snapshot.facts)?;
     // Most patches set no installer, and parsing a large one takes long.
@@ -50,7 +50,7 @@ pub(super) fn schematic(snapshot: &Snapshot) -> Option<Warning> {
         return None;
     }
     let cluster = findings.cluster.as_ref().and_then(ClusterLookup::found)?;
-    let patched = on_sample(snapshot, spec)?;
+    let patched = apply_to_sample(snapshot, spec)?;
     let machines: Vec<&TalosMachine> = findings
         .sources
         .machines
@@ -66,7 +66,7 @@ pub(super) fn schematic(snapshot: &Snapshot) -> Option<Warning> {
 /// Applies the patch to a sample configuration with Talos's defaults, so that every suspicious
 /// value in the result comes from the patch. If the contract is not known because the cluster does
 /// not exist yet, uses the newest contract to which the patch applies.
-fn on_sample(snapshot: &Snapshot, spec: &TalosConfigPatchSpec) -> Option<Config> {
+fn apply_to_sample(snapshot: &Snapshot, spec: &TalosConfigPatchSpec) -> Option<Config> {
     let patch = Patch::parse_allowing(&spec.patch, &Allowed::all()).ok()?;
     let role = spec.target.as_ref().and_then(|target| target.role);
     let known = contract(snapshot);

@@ -19,7 +19,7 @@ use crate::review::field::FieldError;
 use crate::review::object_names::validate_reference;
 use crate::rules::blank;
 use crate::rules::common::{self, cluster_missing, immutable_cluster};
-use crate::rules::rendered::{self, RENDERS, Sources};
+use crate::rules::rendered::{self, LOOKUP_SUBJECT, Sources};
 use crate::rules::target::labels;
 use ichor_core::config::fleet::{Verdict, may_delete};
 use ichor_core::machines::patches::hostnames;
@@ -52,20 +52,20 @@ impl AdmissionKind for TalosConfigPatch {
     type Findings = Findings;
 
     const FIELDS: &'static [FieldRule<Self>] = &[references, contract, target, blank::target];
-    const RULES: &'static [Rule<Self>] = &[secret::readable, render::patch];
+    const RULES: &'static [Rule<Self>] = &[secret::require_readable, render::patch];
     const WARNINGS: &'static [WarningRule<Self>] = warnings![
         existing_cluster,
         blank::wide_target,
-        secret::missing,
+        secret::warn_if_missing,
         trial::waits_for_contract,
         trial::still_broken,
         trial::api_access,
         trial::worker_taint,
         render::empty_item,
-        render::findings,
+        render::verdict_warning,
         installer::installer,
-        ignored::value,
-        ignored::schematic,
+        ignored::ineffective_value,
+        ignored::ignored_schematic,
         cluster_missing,
     ];
 
@@ -78,16 +78,18 @@ impl AdmissionKind for TalosConfigPatch {
         let patches = async {
             // A cache may not have a patch yet that sets the deleted value, or the same host name.
             if hostnames::may_assign(spec) || may_delete(&spec.patch) {
-                lookups.list(RENDERS, vec![Selector::All]).await
+                lookups.list(LOOKUP_SUBJECT, vec![Selector::All]).await
             } else {
-                lookups.list_others(RENDERS, vec![Selector::All], &[]).await
+                lookups
+                    .list_others(LOOKUP_SUBJECT, vec![Selector::All], &[])
+                    .await
             }
         };
         let (cluster, machines, patches, storages) = try_join!(
             lookups.cluster(Some(&spec.cluster_ref)),
-            rendered::machines(lookups, Some(&spec.cluster_ref)),
+            rendered::list_machines(lookups, Some(&spec.cluster_ref)),
             patches,
-            lookups.list_others(RENDERS, vec![Selector::All], &[]),
+            lookups.list_others(LOOKUP_SUBJECT, vec![Selector::All], &[]),
         )?;
         // Before the cluster exists, any Secret may become its bundle.
         let found = cluster.as_ref().and_then(ClusterLookup::found);

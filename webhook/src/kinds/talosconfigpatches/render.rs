@@ -20,7 +20,7 @@ use ichor_machineconfig::Typos;
 use serde_json::json;
 
 /// Validates the text of a patch. The patch must have no new typo, pass the checks in `trial`, and
-/// then pass the rules for rendered configurations. The verdict is saved for [`findings`].
+/// then pass the rules for rendered configurations. The verdict is saved for [`verdict_warning`].
 pub(super) fn patch(snapshot: &Snapshot) -> Vec<FieldError> {
     let Some(spec) = snapshot.findings.source.spec(&snapshot.facts) else {
         return Vec::new();
@@ -32,14 +32,14 @@ pub(super) fn patch(snapshot: &Snapshot) -> Vec<FieldError> {
         Ok(contract) => contract.and_then(|contract| judge(snapshot, spec, contract)),
         Err(errors) => return errors,
     };
-    if let Some(taken) = taken_hostname(snapshot, spec) {
+    if let Some(taken) = hostname_conflict(snapshot, spec) {
         verdict.get_or_insert_default().refusals.push(taken);
     }
     let verdict = snapshot
         .findings
         .verdict
-        .get_or_init(|| rendered::excused(verdict, snapshot.facts.is_restored));
-    rendered::errors(text_field(spec), verdict)
+        .get_or_init(|| rendered::excuse_refusals_if(verdict, snapshot.facts.is_restored));
+    rendered::field_errors(text_field(spec), verdict)
 }
 
 /// Returns the first likely typo that the request adds. Machines may already run with the typos of
@@ -59,7 +59,7 @@ fn new_typo(snapshot: &Snapshot, spec: &TalosConfigPatchSpec) -> Option<String> 
 
 /// Returns an error text if the patch assigns a new host name that another machine already has. The
 /// same rule applies to the host name in the spec of a machine [unique-approved-machines].
-fn taken_hostname(snapshot: &Snapshot, spec: &TalosConfigPatchSpec) -> Option<String> {
+fn hostname_conflict(snapshot: &Snapshot, spec: &TalosConfigPatchSpec) -> Option<String> {
     let facts = &snapshot.facts;
     let sources = &snapshot.findings.sources;
     let machine = spec.only_machine()?;
@@ -93,8 +93,8 @@ pub(super) fn empty_item(snapshot: &Snapshot) -> Option<String> {
 }
 
 /// Returns the warning from the verdict that [`patch`] has saved.
-pub(super) fn findings(snapshot: &Snapshot) -> Option<Warning> {
-    rendered::warning(snapshot.findings.verdict.get()?)
+pub(super) fn verdict_warning(snapshot: &Snapshot) -> Option<Warning> {
+    rendered::summary_warning(snapshot.findings.verdict.get()?)
 }
 
 /// Compares the rendered configurations with and without the change of the patch.
@@ -108,7 +108,7 @@ fn judge(snapshot: &Snapshot, spec: &TalosConfigPatchSpec, contract: &str) -> Op
     let differs_from_cluster =
         found.is_some_and(|stored| other_contract(spec, &stored.spec).is_some());
     if spec.contract.is_some() && (changes_contract || differs_from_cluster) {
-        cluster.move_to(contract);
+        cluster.assume_contract(contract);
     }
     let object = |spec: &TalosConfigPatchSpec| TalosConfigPatch::new(name, spec.clone());
     let stored = findings.source.old(facts).map(object);
@@ -119,17 +119,17 @@ fn judge(snapshot: &Snapshot, spec: &TalosConfigPatchSpec, contract: &str) -> Op
     let old = fleet.clone().with_patch(name, stored.as_ref());
     let new = fleet.with_patch(name, Some(&patch));
     let target = spec.target.as_ref();
-    let machines = rendered::targeted(&new, &spec.cluster_ref, target);
+    let machines = rendered::targeted_machines(&new, &spec.cluster_ref, target);
     if !machines.is_empty() {
         return Some(cluster.judge([&old, &new], machines));
     }
-    let targeted = Roles::of(spec, &findings.sources);
+    let roles = Roles::of(spec, &findings.sources);
     let verdicts = [MachineRole::ControlPlane, MachineRole::Worker]
         .into_iter()
-        .filter(|role| targeted.may_be(*role))
-        .filter_map(|role| judge_future(&cluster, [&old, &new], target, role));
+        .filter(|role| roles.may_be(*role))
+        .filter_map(|role| judge_for_future_machine(&cluster, [&old, &new], target, role));
     // If the role is not known, the patch only has to fit one of the roles.
-    if targeted == Roles::Unknown {
+    if roles == Roles::Unknown {
         return verdicts.min_by_key(|verdict| verdict.refusals.len());
     }
     verdicts.reduce(|mut merged, other| {
@@ -147,7 +147,7 @@ fn judge(snapshot: &Snapshot, spec: &TalosConfigPatchSpec, contract: &str) -> Op
 /// The machine is first rendered with the objects that it is certain to get. If that finds
 /// problems, it is rendered again with all objects that it might get. A problem is reported only if
 /// it remains, or if the second check is incomplete.
-fn judge_future(
+fn judge_for_future_machine(
     cluster: &Cluster<'_>,
     fleets: [&Fleet<'_>; 2],
     target: Option<&MachineTarget>,

@@ -1,4 +1,7 @@
-//! Reads the text of a patch from its Secret, if the caller may do so [caller-must-read-secret].
+//! Reads the text of a TalosConfigPatch from the Secret that `spec.secretRef` names.
+//!
+//! The caller must be allowed to `get` that Secret. Otherwise a patch would make the controller use
+//! its own permissions on the caller's behalf [caller-must-read-secret].
 
 use super::{Facts, Snapshot};
 use crate::lookups::{Lookups, Secret};
@@ -12,7 +15,8 @@ use ichor_crds::{LocalReference, TalosConfigPatchSpec};
 /// The specs of a patch that has `spec.secretRef`, with the text from the Secret filled in.
 #[derive(Default)]
 pub(super) struct Source {
-    /// The new spec with the text from the Secret.
+    /// The new spec with the text from the Secret, or why the Secret has no usable text. `None` for
+    /// an inline patch.
     new: Option<Secret<Result<TalosConfigPatchSpec, PatchSecretError>>>,
     /// The stored spec with the text from the Secret, if the request does not change
     /// `spec.secretRef`.
@@ -68,26 +72,26 @@ impl Source {
 }
 
 /// Requires that the caller may read the Secret, and that its value is usable as a patch. A missing
-/// Secret or key is not an error here: see [`missing`].
-pub(super) fn readable(snapshot: &Snapshot) -> Vec<FieldError> {
+/// Secret or key is not an error here: see [`warn_if_missing`].
+pub(super) fn require_readable(snapshot: &Snapshot) -> Vec<FieldError> {
     let source = &snapshot.findings.source;
     let denied =
         caller_may_read_secret(&snapshot.facts, "spec.secretRef.name", source.new.as_ref());
     let defect = source
         .error()
-        .filter(|error| !may_come_later(error))
+        .filter(|error| !is_missing_secret_or_key(error))
         .map(|error| FieldError::forbidden("spec.secretRef", error.to_string()));
     denied.into_iter().chain(defect).collect()
 }
 
 /// Warns if the Secret or its key does not exist. That is not an error, because the Secret may be
 /// created after the patch [declare-in-any-order].
-pub(super) fn missing(snapshot: &Snapshot) -> Option<Warning> {
+pub(super) fn warn_if_missing(snapshot: &Snapshot) -> Option<Warning> {
     let error = snapshot
         .findings
         .source
         .error()
-        .filter(|error| may_come_later(error))?;
+        .filter(|error| is_missing_secret_or_key(error))?;
     let text = format!("{error}. Until then, the target machines get no configuration");
     Some(Warning::at(
         "spec.secretRef",
@@ -96,7 +100,7 @@ pub(super) fn missing(snapshot: &Snapshot) -> Option<Warning> {
     ))
 }
 
-fn may_come_later(error: &PatchSecretError) -> bool {
+fn is_missing_secret_or_key(error: &PatchSecretError) -> bool {
     matches!(
         error,
         PatchSecretError::NoSecret(_) | PatchSecretError::NoKey(_)

@@ -87,7 +87,7 @@ impl AdmissionKind for TalosMachine {
         warning::abandoned,
         warning::installer,
         warning::overlay,
-        render::findings,
+        render::verdict_warning,
         cluster_missing,
     ];
 
@@ -107,7 +107,7 @@ impl AdmissionKind for TalosMachine {
         });
         let cluster = spec.cluster_ref.as_ref();
         let cluster =
-            cluster.filter(|_| render::is_judged(facts) || moves || image::changes(facts));
+            cluster.filter(|_| render::needs_render(facts) || moves || image::changes(facts));
         let (reclaims, operations) = in_progress::selectors(facts);
         let values = Self::compared_values(spec);
         let (cluster, machines, reclaims, operations, image, mut sources) = try_join!(
@@ -122,7 +122,7 @@ impl AdmissionKind for TalosMachine {
             image::denial(facts, lookups),
             render::gather(facts, lookups),
         )?;
-        if render::lists_all(facts) {
+        if render::lists_all_machines(facts) {
             sources.machines.clone_from(&machines);
         }
         Ok(Findings {

@@ -14,7 +14,7 @@ use crate::review::denial::FailedLookup;
 use crate::review::field::FieldError;
 use crate::rules::blank;
 use crate::rules::common::{cluster_missing, immutable_cluster};
-use crate::rules::rendered::{self, RENDERS, Sources};
+use crate::rules::rendered::{self, LOOKUP_SUBJECT, Sources};
 use crate::rules::target::labels;
 use ichor_core::config::fleet::Verdict;
 use ichor_crds::{MachineTarget, TalosMachine, TalosStorage, TalosStorageSpec, UserVolume};
@@ -52,7 +52,7 @@ impl AdmissionKind for TalosStorage {
         moved_volume,
         shrunk_volume,
         names::possible_name_conflict,
-        render::findings,
+        render::verdict_warning,
         cluster_missing,
     ];
 
@@ -79,8 +79,8 @@ impl AdmissionKind for TalosStorage {
         let (cluster, storages, machines, patches) = try_join!(
             lookups.cluster(Some(&spec.cluster_ref)),
             lookups.list_others(others, vec![Selector::All], &names),
-            rendered::machines(lookups, Some(&spec.cluster_ref)),
-            lookups.list_others(RENDERS, vec![Selector::All], &[]),
+            rendered::list_machines(lookups, Some(&spec.cluster_ref)),
+            lookups.list_others(LOOKUP_SUBJECT, vec![Selector::All], &[]),
         )?;
         lookups.expect_slow_rules();
         Ok(Findings {

@@ -10,25 +10,26 @@ use ichor_core::config::fleet::Verdict;
 use ichor_crds::{TalosStorage, TalosStorageSpec};
 
 /// Requires the volumes to be valid on their own, and then in the rendered configurations. The
-/// verdict is saved for [`findings`].
+/// verdict is saved for [`verdict_warning`].
 pub(super) fn volumes(snapshot: &Snapshot) -> Vec<FieldError> {
     let errors = names::unique_volume_names(snapshot);
+    // The rule `sizes` reports its own errors, which a render would only repeat.
     if !errors.is_empty() || !sizes(&snapshot.facts).is_empty() {
         return errors;
     }
     let verdict = snapshot
         .findings
         .verdict
-        .get_or_init(|| rendered::excused(judge(snapshot), snapshot.facts.is_restored));
-    rendered::errors("spec.volumes", verdict)
+        .get_or_init(|| rendered::excuse_refusals_if(judge(snapshot), snapshot.facts.is_restored));
+    rendered::field_errors("spec.volumes", verdict)
 }
 
 /// Returns the warning from the verdict that [`volumes`] has saved.
-pub(super) fn findings(snapshot: &Snapshot) -> Option<Warning> {
-    rendered::warning(snapshot.findings.verdict.get()?)
+pub(super) fn verdict_warning(snapshot: &Snapshot) -> Option<Warning> {
+    rendered::summary_warning(snapshot.findings.verdict.get()?)
 }
 
-/// Compares the rendered configurations with and without the change of the storage.
+/// Compares the rendered configurations with and without the change of the TalosStorage.
 fn judge(snapshot: &Snapshot) -> Option<Verdict> {
     let facts = &snapshot.facts;
     let findings = &snapshot.findings;
@@ -42,6 +43,6 @@ fn judge(snapshot: &Snapshot) -> Option<Verdict> {
     let fleet = findings.sources.fleet(&cluster.object);
     let old = fleet.clone().with_storage(name, stored.as_ref());
     let new = fleet.with_storage(name, Some(&storage));
-    let machines = rendered::targeted(&new, &spec.cluster_ref, spec.target.as_ref());
+    let machines = rendered::targeted_machines(&new, &spec.cluster_ref, spec.target.as_ref());
     Some(cluster.judge([&old, &new], machines))
 }
