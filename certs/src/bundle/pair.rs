@@ -59,8 +59,8 @@ impl CaPair {
         valid_at(self.part, &self.authority, now)
     }
 
-    /// Returns a copy of `bundle` in which this CA replaces the CA of the same part. If `bundle` is
-    /// `{}`, the result is a file with only this CA.
+    /// Returns a copy of `bundle` in which this CA replaces its counterpart, such as the Talos CA.
+    /// If `bundle` is `{}`, the result is a file with only this CA.
     ///
     /// During a rotation, machines also accept a second CA, whose certificate is `accepted`. It
     /// goes into a field that talosctl does not know, so keep such a bundle in memory only.

@@ -67,15 +67,15 @@ pub enum ValueError {
 /// Returns the first problem with the values of a bundle. SOPS encryption is checked first, because
 /// encrypted values would otherwise be reported as malformed.
 pub(super) fn check(layout: &Layout) -> Result<(), ValueError> {
-    let present = || {
+    let present_values = || {
         FIELDS
             .into_iter()
             .filter_map(|(field, form)| Some((field, form, layout.value(field)?)))
     };
-    if present().any(|(.., value)| value.starts_with(ENCRYPTED)) {
+    if present_values().any(|(.., value)| value.starts_with(ENCRYPTED)) {
         return Err(ValueError::File(FileError::Encrypted));
     }
-    if let Some((field, form, _)) = present().find(|(_, form, value)| !form.fits(value)) {
+    if let Some((field, form, _)) = present_values().find(|(_, form, value)| !form.accepts(value)) {
         let form = form.description();
         return Err(ValueError::Malformed { field, form });
     }
@@ -117,11 +117,12 @@ impl Form {
 
     /// Whether a value has this form. The rules for the bootstrap token and for the keys that
     /// encrypt etcd come from the Kubernetes API server.
-    fn fits(self, value: &str) -> bool {
-        let size = || decode(value, &['\n']).map(|key| key.len());
+    fn accepts(self, value: &str) -> bool {
+        let key_size = || decode(value, &['\n']).map(|key| key.len());
         match self {
             Self::Text => !is_placeholder(value),
             Self::BootstrapToken => {
+                // The token has an ID of 6 characters, a dot, and a secret of 16 characters.
                 let is_allowed =
                     |letter: char| letter.is_ascii_lowercase() || letter.is_ascii_digit();
                 value
@@ -129,8 +130,8 @@ impl Form {
                     .map(|part| part.chars().all(is_allowed).then_some(part.len()))
                     .eq([Some(6), Some(16)])
             }
-            Self::AesKey => matches!(size(), Some(16 | 24 | 32)),
-            Self::SecretboxKey => size() == Some(32),
+            Self::AesKey => matches!(key_size(), Some(16 | 24 | 32)),
+            Self::SecretboxKey => key_size() == Some(32),
             Self::Certificate => has_pem_block(value, "CERTIFICATE"),
             Self::PrivateKey => has_pem_block(value, "PRIVATE KEY"),
         }
@@ -145,14 +146,15 @@ fn is_placeholder(value: &str) -> bool {
             .all(|letter| letter.is_ascii_uppercase() || letter.is_ascii_digit() || letter == '_')
     };
     let enclosed = [("$(", ")"), ("<", ">")];
-    enclosed
+    let is_enclosed = enclosed
         .iter()
-        .any(|(start, end)| value.starts_with(start) && value.ends_with(end))
-        || value.strip_prefix('$').is_some_and(is_variable_name)
-        || ["${", "{{", "://"]
-            .iter()
-            .any(|marker| value.contains(marker))
-        || value.chars().all(|letter| letter == '*')
+        .any(|(start, end)| value.starts_with(start) && value.ends_with(end));
+    let is_shell_variable = value.strip_prefix('$').is_some_and(is_variable_name);
+    let has_template_or_url = ["${", "{{", "://"]
+        .iter()
+        .any(|marker| value.contains(marker));
+    let is_redacted = value.chars().all(|letter| letter == '*');
+    is_enclosed || is_shell_variable || has_template_or_url || is_redacted
 }
 
 /// Whether a value is PEM in base64, with a block that has valid DER and a label ending in `label`.
@@ -168,10 +170,13 @@ fn has_pem_block(value: &str, label: &str) -> bool {
 
 /// Decodes base64 like Go, which ignores unused bits, after removing the `ignored` characters.
 fn decode(value: &str, ignored: &[char]) -> Option<Zeroizing<Vec<u8>>> {
-    const GO: GeneralPurpose = GeneralPurpose::new(
+    const GO_BASE64: GeneralPurpose = GeneralPurpose::new(
         &base64::alphabet::STANDARD,
         GeneralPurposeConfig::new().with_decode_allow_trailing_bits(true),
     );
     let compact = Zeroizing::new(value.replace(ignored, ""));
-    GO.decode(compact.as_bytes()).map(Zeroizing::new).ok()
+    GO_BASE64
+        .decode(compact.as_bytes())
+        .map(Zeroizing::new)
+        .ok()
 }
