@@ -10,13 +10,17 @@ use futures::stream::{self, BoxStream};
 use futures::{StreamExt as _, TryStreamExt as _};
 use tonic::{Response, Status, Streaming};
 
+/// The value of `tail_lines` that asks Talos for the whole log.
+const ALL_LINES: i32 = -1;
+
 /// The stream of a log. Dropping it ends the call.
 ///
-/// Make no other call on the same connection while the log is open. Unlike other calls, it does not
-/// end when the lease of the controller expires.
+/// Make no other call on the same connection while the log is open. Unlike other calls, the stream
+/// is not ended when the controller loses its leader lease.
 pub struct Log {
     connection: Connection,
     method: &'static str,
+    /// Whether the stream waits for new lines, in which case reading has no time limit.
     follows: bool,
     chunks: BoxStream<'static, Result<Data, Status>>,
     _call: Measured,
@@ -40,7 +44,7 @@ impl Connection {
             follow,
             tail_lines: tail
                 .and_then(|lines| i32::try_from(lines).ok())
-                .unwrap_or(-1),
+                .unwrap_or(ALL_LINES),
         };
         let mut client = self.machine();
         self.log("Logs", follow, async move { client.logs(request).await })

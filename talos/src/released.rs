@@ -131,12 +131,16 @@ impl Pool {
     ) -> Result<Connection, TalosError> {
         let certificates = [credential.ca().to_vec(), credential.client.cert.clone()];
         let key = (address, certificates);
-        let known = self.kept().iter().find(|kept| kept.0 == key).cloned();
+        let known = self
+            .lock_kept()
+            .iter()
+            .find(|(other, _)| *other == key)
+            .cloned();
         let connection = match known {
             Some((_, connection)) if connection.is_usable() => connection,
             _ => self.dialer.connect(address, credential).await?,
         };
-        let mut kept = self.kept();
+        let mut kept = self.lock_kept();
         kept.retain(|(other, connection)| *other != key && connection.is_usable());
         if kept.len() == CAPACITY {
             kept.pop_front();
@@ -147,7 +151,7 @@ impl Pool {
 
     /// The number of kept connections.
     pub fn len(&self) -> usize {
-        self.kept().len()
+        self.lock_kept().len()
     }
 
     /// Whether no connection is kept.
@@ -155,7 +159,7 @@ impl Pool {
         self.len() == 0
     }
 
-    fn kept(&self) -> MutexGuard<'_, VecDeque<(Key, Connection)>> {
+    fn lock_kept(&self) -> MutexGuard<'_, VecDeque<(Key, Connection)>> {
         self.kept.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -12,16 +12,16 @@ use tokio::sync::mpsc;
 use tonic::Status;
 
 /// Time limit of a whole transfer.
-const TRANSFER: Duration = Duration::from_hours(2);
+const TRANSFER_TIMEOUT: Duration = Duration::from_hours(2);
 /// Time limit for the next part of a snapshot.
-const IDLE: Duration = Duration::from_mins(1);
+const PART_TIMEOUT: Duration = Duration::from_mins(1);
 /// Time limit for the restart of a service. Talos responds when the old process has ended.
-const RESTART: Duration = Duration::from_mins(2);
+const RESTART_TIMEOUT: Duration = Duration::from_mins(2);
 /// Size of the parts in which a snapshot is handed to the caller, in bytes. Talos sends 1 KiB at a
 /// time.
-const PART: usize = 256 << 10;
+const PART_BYTES: usize = 256 << 10;
 /// Maximum size of a snapshot, in bytes: twice the largest database that etcd recommends.
-const SNAPSHOT_MAX: u64 = 16 << 30;
+const SNAPSHOT_BYTES_MAX: u64 = 16 << 30;
 
 impl Connection {
     /// Streams a snapshot of etcd to `parts`: first the database, and then its SHA-256 hash. The
@@ -32,13 +32,15 @@ impl Connection {
         let mut machine = self.machine();
         let read = async {
             let timed_out = |_| Status::deadline_exceeded("");
-            let response = tokio::time::timeout(IDLE, machine.etcd_snapshot(())).await;
+            let response = tokio::time::timeout(PART_TIMEOUT, machine.etcd_snapshot(())).await;
             let mut stream = response.map_err(timed_out)??.into_inner();
             let mut size = 0;
-            while size <= SNAPSHOT_MAX {
-                let mut part = Vec::with_capacity(PART + (4 << 10));
+            while size <= SNAPSHOT_BYTES_MAX {
+                // The last message may overshoot the size of a part.
+                let mut part = Vec::with_capacity(PART_BYTES + (4 << 10));
+                // Fills the part, and returns whether the stream has ended.
                 let fill = async {
-                    while part.len() < PART {
+                    while part.len() < PART_BYTES {
                         // Each part is handed on and not kept, so the bytes read so far do not
                         // count toward the size limit of a response.
                         self.meter().restart();
@@ -49,7 +51,7 @@ impl Connection {
                     }
                     Ok(false)
                 };
-                let has_ended = tokio::time::timeout(IDLE, fill)
+                let has_ended = tokio::time::timeout(PART_TIMEOUT, fill)
                     .await
                     .map_err(timed_out)??;
                 size += part.len() as u64;
@@ -59,7 +61,7 @@ impl Connection {
             }
             Err(Status::out_of_range("the snapshot has more than 16 GiB"))
         };
-        self.call("EtcdSnapshot", TRANSFER, read).await
+        self.call("EtcdSnapshot", TRANSFER_TIMEOUT, read).await
     }
 
     /// Uploads a snapshot to a control plane, for [`Self::recover_etcd`]. Each part may have at
@@ -74,7 +76,9 @@ impl Connection {
             bytes,
         });
         let upload = async { machine.etcd_recover(parts).await };
-        self.call("EtcdRecover", TRANSFER, upload).await.map(drop)
+        self.call("EtcdRecover", TRANSFER_TIMEOUT, upload)
+            .await
+            .map(drop)
     }
 
     /// Starts etcd from the uploaded snapshot, with this control plane as the only member.
@@ -127,7 +131,7 @@ impl Connection {
             id: "kubelet".to_owned(),
         };
         let restart = async { machine.service_restart(request).await };
-        self.call("ServiceRestart", RESTART, restart)
+        self.call("ServiceRestart", RESTART_TIMEOUT, restart)
             .await
             .map(drop)
     }

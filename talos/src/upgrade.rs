@@ -19,7 +19,7 @@ use tonic::{Status, Streaming};
 const TIMEOUT: Duration = Duration::from_mins(30);
 /// Time to wait for the end of the stream after the installer's exit code. Talos holds its upgrade
 /// lock until the stream ends.
-const CLEANUP: Duration = Duration::from_secs(5);
+const STREAM_END_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum size of a stream of progress messages, in bytes. A pull reports about 1 KiB per second
 /// for each layer.
 const PROGRESS_LIMIT: usize = 32 << 20;
@@ -29,7 +29,7 @@ const OUTPUT_LIMIT: usize = 1024;
 const NAME_LIMIT: usize = 512;
 
 /// The containerd namespace for installer images. `talosctl` uses the same namespace.
-const STORE: machine::ContainerdInstance = machine::ContainerdInstance {
+const INSTALLER_STORE: machine::ContainerdInstance = machine::ContainerdInstance {
     driver: ContainerDriver::Cri as i32,
     namespace: ContainerdNamespace::NsSystem as i32,
 };
@@ -93,7 +93,7 @@ impl Connection {
 
     async fn pull_for_install(&self, image: &str) -> Result<String, TalosError> {
         let request = machine::ImageServicePullRequest {
-            containerd: Some(STORE),
+            containerd: Some(INSTALLER_STORE),
             image_ref: image.to_owned(),
         };
         let mut images = ImageServiceClient::with_origin(self.wire(), self.origin())
@@ -128,7 +128,7 @@ impl Connection {
     /// installation would overwrite the running version, which Talos needs as its fallback.
     pub async fn install(&self, image: &str) -> Result<Installed, TalosError> {
         let request = machine::LifecycleUpgradeRequest {
-            containerd: Some(STORE),
+            containerd: Some(INSTALLER_STORE),
             source: Some(machine::InstallArtifactsSource {
                 image_name: image.to_owned(),
             }),
@@ -143,9 +143,10 @@ impl Connection {
             while let Some(message) = self.next_progress(&mut stream, &mut bytes_read).await? {
                 has_started = true;
                 match message.progress.and_then(|progress| progress.response) {
-                    Some(Progress::Message(line)) => append(&mut output, &line),
+                    Some(Progress::Message(line)) => append_bounded(&mut output, &line),
                     Some(Progress::ExitCode(exit_code)) => {
-                        let _ended = tokio::time::timeout(CLEANUP, stream.message()).await;
+                        let _ended =
+                            tokio::time::timeout(STREAM_END_TIMEOUT, stream.message()).await;
                         let output = output.trim_end().to_owned();
                         return Ok(Some(Installed { exit_code, output }));
                     }
@@ -222,7 +223,7 @@ impl Connection {
 
 /// Appends a line to `output`, and removes the oldest lines until it fits [`OUTPUT_LIMIT`]. If the
 /// new line alone is too long, only its end is kept.
-fn append(output: &mut String, line: &str) {
+fn append_bounded(output: &mut String, line: &str) {
     output.push_str(line.trim_end());
     output.push('\n');
     let excess = output.len().saturating_sub(OUTPUT_LIMIT);
@@ -242,11 +243,11 @@ mod tests {
     fn the_last_lines_of_the_output_are_kept() {
         let mut output = String::new();
         for number in 0..1000 {
-            append(&mut output, &format!("line {number}\n"));
+            append_bounded(&mut output, &format!("line {number}\n"));
         }
         assert!(output.len() <= OUTPUT_LIMIT && output.starts_with("line "));
         assert!(output.ends_with("line 998\nline 999\n"));
-        append(&mut output, &"ä".repeat(OUTPUT_LIMIT));
+        append_bounded(&mut output, &"ä".repeat(OUTPUT_LIMIT));
         assert_eq!(output, "ä".repeat(OUTPUT_LIMIT / 2 - 1) + "\n");
     }
 

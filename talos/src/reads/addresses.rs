@@ -7,22 +7,22 @@ use crate::proto::specs;
 use crate::resource::Type;
 use std::net::IpAddr;
 
-const STATUSES: Type = Type {
+const ADDRESS_STATUSES: Type = Type {
     namespace: "network",
     name: "AddressStatuses.net.talos.dev",
 };
 /// The addresses that Talos assigns: static addresses, virtual IP addresses, and addresses from
 /// DHCP or the platform.
-const SPECS: Type = Type {
+const ADDRESS_SPECS: Type = Type {
     namespace: "network",
     name: "AddressSpecs.net.talos.dev",
 };
 /// The link name under which Talos lists public addresses that a cloud maps to the machine by NAT.
-const EXTERNAL: &str = "external";
+const EXTERNAL_LINK: &str = "external";
 /// `RT_SCOPE_UNIVERSE` of Linux.
-const GLOBAL: i32 = 0;
+const SCOPE_GLOBAL: i32 = 0;
 /// `IFA_F_SECONDARY` of Linux. For IPv6, it marks a temporary address.
-const SECONDARY: u32 = 1;
+const FLAG_SECONDARY: u32 = 1;
 
 /// The global addresses of a machine.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -49,28 +49,28 @@ pub struct LinkAddress {
 impl Connection {
     /// The global addresses that the machine has now.
     pub async fn addresses(&self) -> Result<Addresses, TalosError> {
-        let assigned = self.list(SPECS, |id, ()| id);
-        let statuses = self.list(STATUSES, |_, status| status);
+        let assigned = self.list(ADDRESS_SPECS, |id, ()| id);
+        let statuses = self.list(ADDRESS_STATUSES, |_, status| status);
         let (assigned, statuses) = futures::future::try_join(assigned, statuses).await?;
         Ok(Addresses::of(&assigned, statuses))
     }
 
     /// The same addresses as [`Self::addresses`], each with its link.
     pub async fn link_addresses(&self) -> Result<Vec<LinkAddress>, TalosError> {
-        let statuses = self.list(STATUSES, |_, status| LinkAddress::of(status));
+        let statuses = self.list(ADDRESS_STATUSES, |_, status| LinkAddress::of(status));
         Ok(statuses.await?.into_iter().flatten().collect())
     }
 }
 
 impl LinkAddress {
     fn of(status: specs::AddressStatus) -> Option<Self> {
-        if status.scope != GLOBAL {
+        if status.scope != SCOPE_GLOBAL {
             return None;
         }
         let ip = status.address?.ip;
         Some(Self {
             ip: address(&specs::Ip { ip })?,
-            link: (status.link_name != EXTERNAL).then_some(status.link_name),
+            link: (status.link_name != EXTERNAL_LINK).then_some(status.link_name),
         })
     }
 }
@@ -87,15 +87,18 @@ impl Addresses {
             .filter_map(|id| id.rsplit('/').nth(1)?.parse().ok())
             .collect();
         let mut addresses = Self::default();
-        for status in statuses.into_iter().filter(|status| status.scope == GLOBAL) {
+        for status in statuses
+            .into_iter()
+            .filter(|status| status.scope == SCOPE_GLOBAL)
+        {
             let prefix = status.address.unwrap_or_default();
             let Some(ip) = address(&specs::Ip { ip: prefix.ip }) else {
                 continue;
             };
             let address_bits = if ip.is_ipv4() { 32 } else { 128 };
             let has_network = prefix.prefix_length < address_bits;
-            let is_primary = has_network && status.flags & SECONDARY == 0;
-            if is_primary || assigned.contains(&ip) || status.link_name == EXTERNAL {
+            let is_primary = has_network && status.flags & FLAG_SECONDARY == 0;
+            if is_primary || assigned.contains(&ip) || status.link_name == EXTERNAL_LINK {
                 addresses.own.push(ip);
             } else {
                 addresses.floating.push(ip);
@@ -113,16 +116,18 @@ mod tests {
     #[test]
     fn an_address_that_a_pod_has_added_is_not_the_machines_own() {
         let assigned = ["net0/203.0.113.7/32", "eth0/10.5.0.3/24"].map(str::to_owned);
+        // The columns are the case, the link, the address, its prefix length, its scope, its flags,
+        // and the expected numbers of own and of floating addresses.
         #[rustfmt::skip]
         let cases = [
-            ("a container", "eth0", "10.5.0.2", 24, GLOBAL, 0, (1, 0)),
-            ("a second static address", "eth0", "10.5.0.3", 24, GLOBAL, SECONDARY, (1, 0)),
-            ("DHCP in a cloud", "eth0", "203.0.113.7", 32, GLOBAL, 0, (1, 0)),
-            ("a translated address", EXTERNAL, "203.0.113.8", 32, GLOBAL, 0, (1, 0)),
-            ("a router advertisement", "eth0", "fd00::7", 64, GLOBAL, 0, (1, 0)),
-            ("kube-vip", "eth0", "10.5.0.10", 32, GLOBAL, 0, (0, 1)),
-            ("kube-vip with a subnet", "eth0", "10.5.0.10", 24, GLOBAL, SECONDARY, (0, 1)),
-            ("kube-vip with IPv6", "eth0", "fd00::10", 128, GLOBAL, 0, (0, 1)),
+            ("a container", "eth0", "10.5.0.2", 24, SCOPE_GLOBAL, 0, (1, 0)),
+            ("a second static address", "eth0", "10.5.0.3", 24, SCOPE_GLOBAL, FLAG_SECONDARY, (1, 0)),
+            ("DHCP in a cloud", "eth0", "203.0.113.7", 32, SCOPE_GLOBAL, 0, (1, 0)),
+            ("a translated address", EXTERNAL_LINK, "203.0.113.8", 32, SCOPE_GLOBAL, 0, (1, 0)),
+            ("a router advertisement", "eth0", "fd00::7", 64, SCOPE_GLOBAL, 0, (1, 0)),
+            ("kube-vip", "eth0", "10.5.0.10", 32, SCOPE_GLOBAL, 0, (0, 1)),
+            ("kube-vip with a subnet", "eth0", "10.5.0.10", 24, SCOPE_GLOBAL, FLAG_SECONDARY, (0, 1)),
+            ("kube-vip with IPv6", "eth0", "fd00::10", 128, SCOPE_GLOBAL, 0, (0, 1)),
             ("link-local", "eth0", "fe80::7", 64, 253, 0, (0, 0)),
         ];
         for (case, link, ip, prefix_length, scope, flags, want) in cases {
@@ -138,7 +143,7 @@ mod tests {
                 ..specs::AddressStatus::default()
             };
             let placed = LinkAddress::of(status.clone()).map(|placed| placed.link.is_some());
-            let has_link = (scope == GLOBAL).then_some(link != EXTERNAL);
+            let has_link = (scope == SCOPE_GLOBAL).then_some(link != EXTERNAL_LINK);
             assert_eq!(placed, has_link, "{case}");
             let found = Addresses::of(&assigned, vec![status]);
             assert_eq!((found.own.len(), found.floating.len()), want, "{case}");

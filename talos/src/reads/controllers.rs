@@ -7,7 +7,7 @@ use crate::connection::Connection;
 use crate::error::TalosError;
 use jiff::Timestamp;
 
-const LOG: &str = "controller-runtime";
+const CONTROLLER_LOG: &str = "controller-runtime";
 /// Maximum number of bytes that are read from the log. Talos keeps about one megabyte.
 const BYTES_MAX: usize = 4 << 20;
 /// Number of bytes that are kept from the start of each line. The name of the controller comes
@@ -33,14 +33,14 @@ impl Connection {
         &self,
         names: &[&'a str],
     ) -> Result<Vec<ControllerEvent<'a>>, TalosError> {
-        let mut log = self.service_log(LOG, None, false);
+        let mut log = self.service_log(CONTROLLER_LOG, None, false);
         let mut parser = Parser::default();
         let mut bytes = 0;
         while let Some(chunk) = log.chunk().await? {
             bytes += chunk.len();
             // The newest lines come last, so stopping early could report an outdated state.
             if bytes > BYTES_MAX {
-                return Err(self.invalid_answer(LOG));
+                return Err(self.invalid_answer(CONTROLLER_LOG));
             }
             parser.read(&chunk, names);
         }
@@ -50,7 +50,7 @@ impl Connection {
     /// Returns when the node received its running configuration, by the clock of the node. This
     /// requires the role os:admin.
     pub async fn configured_at(&self) -> Result<Timestamp, TalosError> {
-        let _large = self.meter().allow(CONFIGURATION_LIMIT);
+        let _raised_size_limit = self.meter().allow(CONFIGURATION_LIMIT);
         let resource = self
             .resource(CONFIGURATION, "v1alpha1", CONFIGURATION_LIMIT)
             .await?;
@@ -137,6 +137,7 @@ mod tests {
 
     #[test]
     fn a_real_log_gives_the_same_events_in_chunks_of_any_size() {
+        // The columns are the time, the controller, and whether the event is a failure.
         let wanted = [
             ("2027-01-01T09:39:32.973Z", KUBELET, true),
             ("2027-01-01T09:39:33.298Z", KUBELET, false),

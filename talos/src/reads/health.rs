@@ -24,7 +24,7 @@ const STATIC_POD_STATUSES: Type = Type {
 const POD_STATUS_LIMIT: usize = 128 << 10;
 /// Seconds within which Talos reports a new static Pod, if it can reach the kubelet. It usually
 /// takes less than a minute.
-const REPORTED_WITHIN: i64 = 180;
+const REPORT_DELAY_MAX_SECONDS: i64 = 180;
 /// Maximum number of unmet conditions that are kept. Talos has five.
 const UNMET_MAX: usize = 8;
 
@@ -68,18 +68,18 @@ struct PodStatus {
 struct Container {
     image: String,
     ready: bool,
-    state: State,
+    state: ContainerState,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct State {
-    running: Running,
+struct ContainerState {
+    running: RunningState,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-struct Running {
+struct RunningState {
     started_at: String,
 }
 
@@ -104,7 +104,7 @@ impl Connection {
         let status = reported
             .and_then(|resource| resource.spec)
             .map(|spec| spec.yaml_spec);
-        api_server(&definition, status.as_deref(), now)
+        api_server_state(&definition, status.as_deref(), now)
             .ok_or_else(|| self.invalid_answer(STATIC_POD_STATUSES.name))
     }
 
@@ -161,9 +161,13 @@ fn readiness(spec: specs::MachineStatus) -> Readiness {
 ///
 /// The update time of the definition and the start time of the container are comparable, because
 /// both come from the clock of the node.
-fn api_server(definition: &Metadata, status: Option<&str>, now: Timestamp) -> Option<ApiServer> {
+fn api_server_state(
+    definition: &Metadata,
+    status: Option<&str>,
+    now: Timestamp,
+) -> Option<ApiServer> {
     let updated = definition.updated.unwrap_or_default().seconds;
-    let is_late = now.as_second().saturating_sub(updated) >= REPORTED_WITHIN;
+    let is_late = now.as_second().saturating_sub(updated) >= REPORT_DELAY_MAX_SECONDS;
     let unknown_if_late = |state| if is_late { ApiServer::Unknown } else { state };
     let Some(status) = status else {
         return Some(unknown_if_late(ApiServer::NotReady));
@@ -224,9 +228,9 @@ mod tests {
                 }),
                 ..Metadata::default()
             };
-            let read = [60, 30 + REPORTED_WITHIN].map(|now| {
+            let read = [60, 30 + REPORT_DELAY_MAX_SECONDS].map(|now| {
                 let now = Timestamp::from_second(now).expect("a time");
-                api_server(&wanted, status.as_deref(), now)
+                api_server_state(&wanted, status.as_deref(), now)
             });
             assert_eq!(read, [soon, later], "{version} {status:?}");
         }

@@ -23,9 +23,9 @@ const INSTALLATION: Type = Type {
     name: "UnattendedInstallStatuses.runtime.talos.dev",
 };
 /// The phase `installing` of an installation.
-const INSTALLING: i32 = 1;
+const PHASE_INSTALLING: i32 = 1;
 /// The Image Factory adds an extension with this name, whose version is the ID of the schematic.
-const SCHEMATIC: &str = "schematic";
+const SCHEMATIC_EXTENSION: &str = "schematic";
 
 impl Connection {
     /// Returns the error of the first installation, as the machine wrote it. Talos reports this
@@ -39,7 +39,7 @@ impl Connection {
         let status: Option<specs::UnattendedInstallStatus> =
             self.get(INSTALLATION, "unattended-install").await?;
         Ok(status.map(|status| Installation {
-            is_running: status.phase == INSTALLING,
+            is_running: status.phase == PHASE_INSTALLING,
             error: Some(status.error).filter(|error| !error.is_empty()),
         }))
     }
@@ -54,7 +54,7 @@ impl Connection {
         )?;
         let (schematics, others): (Vec<_>, Vec<_>) = extensions
             .into_iter()
-            .partition(|extension| extension.name == SCHEMATIC);
+            .partition(|extension| extension.name == SCHEMATIC_EXTENSION);
         let schematic = schematics.into_iter().next().unwrap_or_default();
         Ok(BootImage {
             factory: factory_host(&schematic.author)
@@ -82,12 +82,14 @@ impl Connection {
 /// Returns the URL in the author of a schematic, such as
 /// `Image Factory (https://factory.talos.dev/)`.
 fn factory_url(author: &str) -> Option<&str> {
-    Some(author.strip_suffix(')')?.rsplit_once(" (")?.1)
+    let (_name, url) = author.strip_suffix(')')?.rsplit_once(" (")?;
+    Some(url)
 }
 
 /// Returns the host of the Image Factory that the author of a schematic names.
 fn factory_host(author: &str) -> Option<&str> {
-    factory_url(author)?.split_once("://")?.1.split('/').next()
+    let (_scheme, rest) = factory_url(author)?.split_once("://")?;
+    rest.split('/').next()
 }
 
 #[cfg(test)]

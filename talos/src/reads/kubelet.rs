@@ -25,12 +25,12 @@ const SPEC: Type = Type {
     namespace: "k8s",
     name: "KubeletSpecs.kubernetes.talos.dev",
 };
-const ID: &str = "kubelet";
+const KUBELET_ID: &str = "kubelet";
 /// Maximum size of a response with the settings or the spec, in bytes. The usual size is 5 kB.
-const LIMIT: usize = 512 << 10;
+const RESPONSE_LIMIT: usize = 512 << 10;
 /// The fields of the kubelet's configuration that the spec omits if they are false or 0. If the
 /// spec lacks any other field of the settings, that field is misspelled.
-const OMITTED: [&str; 15] = [
+const OMITTED_IF_ZERO: [&str; 15] = [
     "enableContentionProfiling",
     "eventBurst",
     "evictionMaxPodGracePeriod",
@@ -59,17 +59,17 @@ impl Connection {
         let picked = self.specs("k8s", "NodeIPs.kubernetes.talos.dev").await?;
         // Read the resources in the order in which Talos writes them. Otherwise, an old spec or
         // service could be mistaken for the result of newer settings.
-        let settings = self.resource(SETTINGS, ID, LIMIT).await?;
-        let spec = self.resource(SPEC, ID, LIMIT).await?;
-        let service = self.resource(SERVICES, ID, MESSAGE_LIMIT).await?;
+        let settings = self.resource(SETTINGS, KUBELET_ID, RESPONSE_LIMIT).await?;
+        let spec = self.resource(SPEC, KUBELET_ID, RESPONSE_LIMIT).await?;
+        let service = self.resource(SERVICES, KUBELET_ID, MESSAGE_LIMIT).await?;
         let has_node_ip_flag = settings
             .as_ref()
-            .and_then(content)
+            .and_then(parse_yaml)
             .is_some_and(|settings| !settings["extraArgs"]["node-ip"].is_null());
         let has_stale_address = filters
             .iter()
             .zip(&picked)
-            .any(|(filter, picked)| !allows(filter, picked));
+            .any(|(filter, picked)| !are_in_valid_subnets(filter, picked));
         if has_stale_address && !has_node_ip_flag {
             return Ok(None);
         }
@@ -80,13 +80,13 @@ impl Connection {
     }
 }
 
-fn content(resource: &Resource) -> Option<Value> {
+fn parse_yaml(resource: &Resource) -> Option<Value> {
     serde_saphyr::from_str(&resource.spec.as_ref()?.yaml_spec).ok()
 }
 
 /// Whether all addresses that Talos has picked for the Node are in the filter's `validSubnets`. If
 /// the machine has no address in new subnets, Talos keeps the old addresses until the next boot.
-fn allows(filter: &Value, picked: &Value) -> bool {
+fn are_in_valid_subnets(filter: &Value, picked: &Value) -> bool {
     let subnets = || {
         filter["validSubnets"]
             .as_array()
@@ -108,8 +108,8 @@ fn allows(filter: &Value, picked: &Value) -> bool {
 fn healthy_since(settings: &Resource, spec: &Resource, service: Resource) -> Option<Timestamp> {
     let time = |time: prost_types::Timestamp| Timestamp::new(time.seconds, time.nanos).ok();
     let updated = |resource: &Resource| time(resource.metadata.as_ref()?.updated?);
-    let is_current =
-        updated(spec)? >= updated(settings)? || reflects(&content(spec)?, &content(settings)?);
+    let is_current = updated(spec)? >= updated(settings)?
+        || spec_has_settings(&parse_yaml(spec)?, &parse_yaml(settings)?);
     let has_restarted = time(service.metadata.as_ref()?.created?)? >= updated(spec)?;
     let since = updated(&service)?;
     let (_, state) = decode::<specs::Service>(service).ok()?;
@@ -118,7 +118,7 @@ fn healthy_since(settings: &Resource, spec: &Resource, service: Resource) -> Opt
 
 /// Whether a spec already contains all settings. Settings that only repeat defaults leave the spec
 /// unchanged, so a spec can be current although it is older than the settings.
-fn reflects(spec: &Value, settings: &Value) -> bool {
+fn spec_has_settings(spec: &Value, settings: &Value) -> bool {
     let mut flags = settings["extraArgs"].as_object().into_iter().flatten();
     let has_flags = flags.all(|(name, value)| {
         // Newer versions of Talos have a list for each flag.
@@ -134,23 +134,24 @@ fn reflects(spec: &Value, settings: &Value) -> bool {
     });
     has_flags
         && spec["image"] == settings["image"]
-        && contains(&spec["config"], &settings["extraConfig"])
+        && has_values(&spec["config"], &settings["extraConfig"])
 }
 
 /// Whether the kubelet's configuration has every value in `wanted`. Durations are compared by their
 /// length, so `60s` matches `1m0s`.
-fn contains(config: &Value, wanted: &Value) -> bool {
+fn has_values(config: &Value, wanted: &Value) -> bool {
     let duration = |value: &Value| value.as_str()?.parse::<SignedDuration>().ok();
     match wanted {
         Value::Null => true,
         Value::Object(fields) => fields.iter().all(|(name, value)| {
             let is_zero = *value == false || *value == 0;
-            contains(&config[name], value) || (is_zero && OMITTED.contains(&name.as_str()))
+            has_values(&config[name], value)
+                || (is_zero && OMITTED_IF_ZERO.contains(&name.as_str()))
         }),
         Value::Array(items) => items
             .iter()
             .enumerate()
-            .all(|(index, element)| contains(&config[index], element)),
+            .all(|(index, element)| has_values(&config[index], element)),
         Value::String(text) => {
             config.as_str().unwrap_or_default() == text
                 || duration(wanted).is_some_and(|wanted| duration(config) == Some(wanted))
@@ -196,7 +197,7 @@ mod tests {
             let filter =
                 serde_json::json!({"validSubnets": subnets.split(' ').collect::<Vec<_>>()});
             assert_eq!(
-                allows(&filter, &serde_json::json!({"addresses": ["10.5.0.2"]})),
+                are_in_valid_subnets(&filter, &serde_json::json!({"addresses": ["10.5.0.2"]})),
                 want,
                 "{subnets}"
             );

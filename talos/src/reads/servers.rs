@@ -10,7 +10,7 @@ use serde_json::Value;
 use std::time::Duration;
 
 /// Time to wait until Talos has finished its check of a name server.
-const NAME_CHECK: Duration = Duration::from_millis(2500);
+const DNS_CHECK_DURATION: Duration = Duration::from_millis(2500);
 /// Maximum number of time servers that are checked.
 const TIME_SERVERS_MAX: usize = 16;
 
@@ -24,7 +24,7 @@ impl Connection {
         if upstreams().await?.is_empty() {
             return Ok(false);
         }
-        tokio::time::sleep(NAME_CHECK).await;
+        tokio::time::sleep(DNS_CHECK_DURATION).await;
         let checked = upstreams().await?;
         Ok(!checked.is_empty() && checked.iter().all(|server| server["healthy"] == "false"))
     }
@@ -55,6 +55,7 @@ impl Connection {
         if results.is_empty() || results.iter().any(|result| matches!(result, Ok(true))) {
             return Ok(false);
         }
+        // No server has responded. That is only certain if none of the calls to Talos has failed.
         results
             .into_iter()
             .find_map(Result::err)
@@ -70,6 +71,7 @@ impl Connection {
         let check = async {
             match client.time_check(request).await {
                 Ok(_) => Ok(true),
+                // Talos was reached, but got no valid response from the time server.
                 Err(status)
                     if ["error querying", "error validating"]
                         .iter()

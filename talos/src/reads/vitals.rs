@@ -14,7 +14,7 @@ const DIAGNOSTICS: Type = Type {
 };
 /// Maximum size of a response, in bytes. Responses grow with the number of processors, service
 /// events and mounts of Pods.
-const ANSWER_LIMIT: usize = 512 << 10;
+const RESPONSE_LIMIT: usize = 512 << 10;
 
 /// The kernel's counters for processors and memory. To get the processor usage, take the difference
 /// between two readings.
@@ -76,7 +76,7 @@ pub struct Diagnostic {
 impl Connection {
     /// The boot time, and the counters of processors and memory.
     pub async fn load(&self) -> Result<Load, TalosError> {
-        let mut client = self.machine().max_decoding_message_size(ANSWER_LIMIT);
+        let mut client = self.machine().max_decoding_message_size(RESPONSE_LIMIT);
         let answer = self.call("SystemStat", self.usual(), client.system_stat(()));
         let system = self.message("SystemStat", answer.await?.into_inner().messages)?;
         let answer = self.call("Memory", self.usual(), client.memory(()));
@@ -90,6 +90,7 @@ impl Connection {
             cpus: system.cpu.len(),
             busy_seconds: cpu.user + cpu.nice + cpu.system + cpu.irq + cpu.soft_irq + cpu.steal,
             idle_seconds: cpu.idle + cpu.iowait,
+            // The kernel counts memory in KiB.
             memory: memory.memtotal.saturating_mul(1024),
             memory_available: memory.memavailable.saturating_mul(1024),
         })
@@ -98,7 +99,7 @@ impl Connection {
     /// Returns all services. Unlike [`Self::services`], this includes services that are waiting or
     /// have failed.
     pub async fn service_states(&self) -> Result<Vec<ServiceState>, TalosError> {
-        let mut client = self.machine().max_decoding_message_size(ANSWER_LIMIT);
+        let mut client = self.machine().max_decoding_message_size(RESPONSE_LIMIT);
         let answer = self.call("ServiceList", self.usual(), client.service_list(()));
         let list = self.message("ServiceList", answer.await?.into_inner().messages)?;
         let state = |service: machine::ServiceInfo| {
@@ -123,7 +124,7 @@ impl Connection {
     /// Returns all mounts, including those of Pods. The whole call fails if Talos cannot read the
     /// size of any mount.
     pub async fn mounts(&self) -> Result<Vec<Mount>, TalosError> {
-        let mut client = self.machine().max_decoding_message_size(ANSWER_LIMIT);
+        let mut client = self.machine().max_decoding_message_size(RESPONSE_LIMIT);
         let answer = self.call("Mounts", self.usual(), client.mounts(()));
         let list = self.message("Mounts", answer.await?.into_inner().messages)?;
         let mount = |stat: machine::MountStat| Mount {
