@@ -54,7 +54,7 @@ pub(crate) fn name_of(path: &str) -> String {
     }
 }
 
-/// Removes the positions of list items from a path.
+/// Removes the list indices from a path. For example, `routes[1].mtu` becomes `routes.mtu`.
 pub(crate) fn without_indices(path: &str) -> String {
     let mut parts = path.split('[');
     let first = parts.next().unwrap_or_default().to_owned();

@@ -9,7 +9,7 @@ use serde_json::Value;
 
 /// Maximum number of occurrences of an image name that [`Component::with_image`] tries to replace.
 /// The name may also occur in comments and manifests.
-const PLACES_MAX: usize = 16;
+const OCCURRENCES_MAX: usize = 16;
 
 /// A component of Kubernetes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,9 +47,10 @@ impl Component {
         }
     }
 
-    /// Returns the two places that may have the component's image, each as the kind of a document
-    /// and a JSON pointer.
-    pub(crate) fn images(self) -> [(&'static str, &'static str); 2] {
+    /// Returns where a configuration may set the image of this component: first in the main
+    /// document, then in the separate document. Each location is a document kind and a JSON
+    /// pointer.
+    pub(crate) fn image_locations(self) -> [(&'static str, &'static str); 2] {
         let (main, kind) = match self {
             Self::ApiServer => ("/cluster/apiServer/image", "KubeAPIServerConfig"),
             Self::ControllerManager => (
@@ -66,13 +67,15 @@ impl Component {
     /// Returns the component's settings from the main document and from its separate document, if
     /// they exist.
     pub fn settings(self, config: &Config) -> impl Iterator<Item = &Value> {
-        self.images().into_iter().filter_map(|(kind, image)| {
-            let document = config
-                .documents()
-                .iter()
-                .find(|document| document.kind() == kind)?;
-            document.value().pointer(image.strip_suffix("/image")?)
-        })
+        self.image_locations()
+            .into_iter()
+            .filter_map(|(kind, image)| {
+                let document = config
+                    .documents()
+                    .iter()
+                    .find(|document| document.kind() == kind)?;
+                document.value().pointer(image.strip_suffix("/image")?)
+            })
     }
 
     /// Returns the component's image, if the configuration sets one.
@@ -84,6 +87,8 @@ impl Component {
 
     /// Whether the configuration disables the component.
     pub fn is_disabled(self, config: &Config) -> bool {
+        // Only two components can also be disabled under `machine.controlPlane`. For the others,
+        // the empty name matches no field.
         let name = match self {
             Self::ControllerManager => "controllerManager",
             Self::Scheduler => "scheduler",
@@ -109,14 +114,14 @@ impl Component {
         self.set_image(&mut wanted, image);
         // Replace one occurrence at a time, until the text parses to the wanted configuration.
         text.match_indices(&old)
-            .take(PLACES_MAX)
+            .take(OCCURRENCES_MAX)
             .map(|(at, _)| [&text[..at], image, &text[at + old.len()..]].concat())
             .find(|candidate| Config::parse(candidate).is_ok_and(|parsed| parsed == wanted))
     }
 
     /// Replaces the component's image, if the configuration sets one.
     pub(crate) fn set_image(self, config: &mut Config, image: &str) {
-        for (kind, place) in self.images() {
+        for (kind, place) in self.image_locations() {
             let document = config
                 .documents
                 .iter_mut()
@@ -143,7 +148,7 @@ pub fn image_version(image: &str) -> Option<&str> {
         return None;
     }
     let (_, tag) = image.rsplit_once(':')?;
-    numbers(tag).map(|_| without_variant(tag))
+    version_numbers(tag).map(|_| without_variant(tag))
 }
 
 /// Returns the name of an image with another version in its tag. The repository and the variant,
@@ -155,7 +160,7 @@ pub fn at_version(image: &str, version: &str) -> Option<String> {
 }
 
 /// Returns the major, minor and patch numbers of a version such as `v1.35.2`.
-pub(crate) fn numbers(version: &str) -> Option<[u32; 3]> {
+pub(crate) fn version_numbers(version: &str) -> Option<[u32; 3]> {
     let mut parts = version.strip_prefix('v')?.split(['.', '-', '+']);
     let mut next = || parts.next()?.parse().ok();
     Some([next()?, next()?, next()?])

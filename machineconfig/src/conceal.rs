@@ -23,9 +23,10 @@ pub struct Concealed {
     /// Keys that a typo has split off from a value. See [`Self::add_typos`].
     stray_keys: BTreeSet<String>,
     /// Values of revealed patches, which the reader of a diff already knows.
-    known: BTreeSet<String>,
-    /// Whether diffs also hide values in harmless fields that look like credentials. Only previews
-    /// do so, because acceptances refer to the values in other diffs.
+    revealed: BTreeSet<String>,
+    /// Whether the diff is a preview, which also hides values that look like credentials in
+    /// harmless fields. Other diffs show such values, because a user may have to name them in
+    /// `spec.accept`.
     pub(crate) is_preview: bool,
     /// Whether diffs are only hashed, and never shown. See [`Self::for_digest`].
     pub(crate) is_for_digest: bool,
@@ -89,18 +90,18 @@ impl Concealed {
 
     /// Whether a field with this name is meant for credentials or free text.
     pub fn is_private_field(name: &str) -> bool {
-        secret::is_credential(name)
+        secret::is_hidden_in_preview(name)
     }
 
     /// Reveals the values in a part of any object, as [`Self::reveal`] does for a patch.
     pub fn reveal_value(&mut self, value: &Value) {
         match value {
             Value::String(text) if !secret::is_private(text) => {
-                self.known.insert(text.clone());
+                self.revealed.insert(text.clone());
             }
             // A number or a boolean in a JSON patch may end up as a string in the configuration.
             Value::Number(_) | Value::Bool(_) => {
-                self.known.insert(value.to_string());
+                self.revealed.insert(value.to_string());
             }
             Value::Array(list) => list.iter().for_each(|entry| self.reveal_value(entry)),
             Value::Object(fields) => fields.values().for_each(|field| self.reveal_value(field)),
@@ -109,13 +110,15 @@ impl Concealed {
     }
 
     /// Whether any patch was revealed.
-    pub(crate) fn has_known(&self) -> bool {
-        !self.known.is_empty()
+    pub(crate) fn has_revealed_values(&self) -> bool {
+        !self.revealed.is_empty()
     }
 
     /// Whether a value is a string that occurs in a revealed patch.
-    pub(crate) fn is_known(&self, value: &Value) -> bool {
-        value.as_str().is_some_and(|text| self.known.contains(text))
+    pub(crate) fn is_revealed(&self, value: &Value) -> bool {
+        value
+            .as_str()
+            .is_some_and(|text| self.revealed.contains(text))
     }
 
     /// Whether a map key is really part of a value, which a typo has split off.
@@ -123,8 +126,9 @@ impl Concealed {
         self.stray_keys.contains(key)
     }
 
-    /// Conceals every string and number in a value. Strings are also added in the shortened forms
-    /// that Ichor prints, and addresses in their normalized forms.
+    /// Conceals every string and number in a value. Ichor may print a string shortened to 256 or
+    /// 128 characters, and an IP address in its normalized spelling, so these variants are
+    /// concealed too.
     fn add(&mut self, value: &Value) {
         match value {
             Value::String(text) if !text.is_empty() => {

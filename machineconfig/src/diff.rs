@@ -96,7 +96,8 @@ fn differences(
     pairing: Pairing,
 ) -> Vec<Detail> {
     let mut found = Vec::new();
-    let completed = unknown::is_in(current).then(|| rendered.clone().keep_unknown(current));
+    let completed =
+        unknown::has_unknown_settings(current).then(|| rendered.clone().keep_unknown(current));
     let rendered = completed.as_ref().unwrap_or(rendered);
     let documents = current.documents().iter();
     let mut old: HashMap<_, _> = documents.map(|it| (&it.id, it)).collect();
@@ -200,7 +201,7 @@ fn whole(document: &Document, added: bool) -> Detail {
 
 /// Adds those settings of a new document that the reader has written, or all for a digest.
 fn add_known_settings(document: &Document, concealed: &Concealed, found: &mut Vec<Detail>) {
-    if !concealed.has_known() && !concealed.is_for_digest {
+    if !concealed.has_revealed_values() && !concealed.is_for_digest {
         return;
     }
     let mut all = Vec::new();
@@ -212,7 +213,8 @@ fn add_known_settings(document: &Document, concealed: &Concealed, found: &mut Ve
     );
     for setting in all {
         let value = setting.difference.rendered.as_deref();
-        if concealed.is_for_digest || value.is_some_and(|text| concealed.is_known(&text.into())) {
+        if concealed.is_for_digest || value.is_some_and(|text| concealed.is_revealed(&text.into()))
+        {
             add(found, setting);
         }
     }
@@ -345,7 +347,7 @@ impl Place {
             path: below(&self.path, key),
             ty,
             shown: ty.is_some() && (self.shown || (is_shown(key) && !self.is_free_form())),
-            is_credential: self.is_credential || secret::is_credential(key),
+            is_credential: self.is_credential || secret::is_hidden_in_preview(key),
             effect: self.effect,
             hidden_path: None,
         }
@@ -442,7 +444,7 @@ impl<'a> Comparison<'a> {
     fn shown(&self, value: &Value, place: &Place) -> Option<String> {
         let concealed = self.concealed;
         let is_hashed = concealed.is_for_digest && value.is_string() && place.hidden_path.is_none();
-        let is_known = !place.is_credential && (is_hashed || concealed.is_known(value));
+        let is_known = !place.is_credential && (is_hashed || concealed.is_revealed(value));
         let is_plain = !(value.is_string() || has_parts(value));
         let is_public = !place.is_opaque() && (place.shown || is_known || is_plain);
         let is_private = concealed.is_preview && place.is_private(value);
@@ -477,7 +479,7 @@ impl<'a> Comparison<'a> {
         if self.pairing == Pairing::ByName
             && let Some(field) = lists::naming_field(self.kind, &place.path)
         {
-            return self.named_items(old, new, field, place);
+            return self.compare_named_lists(old, new, field, place);
         }
         let same = |(old, new): &(&Value, &Value)| old == new;
         let start = old.iter().zip(new).take_while(same).count();

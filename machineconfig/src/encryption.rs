@@ -12,8 +12,9 @@ use sha2::{Digest as _, Sha256};
 use std::fmt;
 
 pub(crate) const DOCUMENT: &str = "KubeEtcdEncryptionConfig";
-/// The providers that the old fields configure, in the order in which Talos lists them. Each has
-/// the name that Talos gives its key (`k8stemplates/apiserver.go`).
+/// The providers that fields of the main document, such as `cluster.secretboxEncryptionSecret`,
+/// configure. They are in the order in which Talos lists them, each with the name that Talos gives
+/// its key (`k8stemplates/apiserver.go`).
 const OLD_PROVIDERS: [(&str, &str); 2] = [("secretbox", "key2"), ("aescbc", "key1")];
 
 /// The encrypted resources with their providers and keys, as in an `EncryptionConfiguration` of

@@ -19,7 +19,7 @@ use sha2::{Digest as _, Sha256};
 pub(crate) const ENCRYPTION: &str = "secrets.encryptionconfig";
 pub(crate) const ISSUER: &str = "certs.k8sserviceaccount.issuerurl";
 pub(crate) const ACCEPTED: &str = "certs.k8sserviceaccount.accepted";
-const ACCOUNTS: &str = "KubeServiceAccountConfig";
+const SERVICE_ACCOUNT_KIND: &str = "KubeServiceAccountConfig";
 
 /// The optional entries of one secrets bundle.
 #[derive(Clone, Default, PartialEq)]
@@ -41,17 +41,17 @@ pub struct Issuers {
 }
 
 impl Entries {
-    /// Reads the entries of a bundle. `text` returns the value of a field, and `keys` are the
-    /// bundle's secretbox key and AES-CBC key.
+    /// Reads the entries of a bundle. `read_field` returns the value of a field, and `keys` are
+    /// the bundle's secretbox key and AES-CBC key.
     pub fn read<'a>(
-        text: impl Fn(&'static str) -> Result<Option<&'a str>, Error>,
+        read_field: impl Fn(&'static str) -> Result<Option<&'a str>, Error>,
         keys: [Option<&str>; 2],
     ) -> Result<Self, Error> {
         let mut entries = Self::default();
-        if let Some(text) = text(ENCRYPTION)? {
+        if let Some(text) = read_field(ENCRYPTION)? {
             entries.encryption = Some(read_encryption(text, keys)?);
         }
-        if let Some(url) = text(ISSUER)? {
+        if let Some(url) = read_field(ISSUER)? {
             if !url.contains("://")
                 || !is_valid_accounts_field("issuer", &json!({"issuerURL": url}))
             {
@@ -59,7 +59,7 @@ impl Entries {
             }
             entries.issuer = Some(url.to_owned());
         }
-        if let Some(text) = text(ACCEPTED)? {
+        if let Some(text) = read_field(ACCEPTED)? {
             let accepted = from_base64_yaml(text)
                 .filter(|accepted| is_valid_accounts_field("accepted", accepted));
             entries.accepted = Some(accepted.ok_or(entry_error(
@@ -168,7 +168,10 @@ fn read_encryption(text: &str, plain_keys: [Option<&str>; 2]) -> Result<Encrypti
             "is not the field config of a KubeEtcdEncryptionConfig in base64, with a key",
         ));
     }
-    if !keys.iter().all(|(provider, key)| is_usable(provider, key)) {
+    if !keys
+        .iter()
+        .all(|(provider, key)| is_usable_key(provider, key))
+    {
         return Err(entry_error(
             ENCRYPTION,
             "has a key without a name, or with a value that its provider rejects",
@@ -190,7 +193,7 @@ fn read_encryption(text: &str, plain_keys: [Option<&str>; 2]) -> Result<Encrypti
 }
 
 /// Whether a key has a name, and a value of a size that its provider accepts.
-fn is_usable(provider: &str, key: &Value) -> bool {
+fn is_usable_key(provider: &str, key: &Value) -> bool {
     let secret = key["secret"].as_str().unwrap_or_default();
     let size = BASE64_STANDARD
         .decode(secret.trim())
@@ -204,7 +207,7 @@ fn is_usable(provider: &str, key: &Value) -> bool {
 
 /// Whether a field of a KubeServiceAccountConfig may have this value.
 fn is_valid_accounts_field(field: &str, value: &Value) -> bool {
-    let document = json!({"apiVersion": "v1alpha1", "kind": ACCOUNTS, field: value});
+    let document = json!({"apiVersion": "v1alpha1", "kind": SERVICE_ACCOUNT_KIND, field: value});
     value.is_object() && Document::read_known(&Node::from_value(&document)).is_ok()
 }
 

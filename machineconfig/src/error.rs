@@ -113,7 +113,7 @@ pub enum Error {
     },
     /// Ichor does not know this kind of document.
     #[error(
-        "line {line}: this version of Ichor knows no document kind {kind:?} with this apiVersion{}; check its spelling. If your Talos has it, name it in the annotation {ALLOW_UNKNOWN} of the patch", spelling::of_kind(.kind)
+        "line {line}: this version of Ichor knows no document kind {kind:?} with this apiVersion{}; check its spelling. If your Talos has it, name it in the annotation {ALLOW_UNKNOWN} of the patch", spelling::hint_for_kind(.kind)
     )]
     UnknownKind {
         /// The kind in the document.
@@ -122,7 +122,7 @@ pub enum Error {
         line: usize,
     },
     /// Ichor does not know this field.
-    #[error("{path}{} is not a field of Talos that this version of Ichor knows{}; check its spelling and its parent. If your Talos has it, annotate the patch with {ALLOW_UNKNOWN}: {}", at(*.line), spelling::of_field(.path), name_of(.path))]
+    #[error("{path}{} is not a field of Talos that this version of Ichor knows{}; check its spelling and its parent. If your Talos has it, annotate the patch with {ALLOW_UNKNOWN}: {}", at(*.line), spelling::hint_for_field(.path), name_of(.path))]
     UnknownField {
         /// The field.
         path: String,

@@ -15,10 +15,10 @@ pub(crate) const API_PORT: u64 = 50_000;
 /// makes no exception for traffic from Pods to that address.
 pub fn admits(config: &Config, source: IpNet) -> bool {
     if blocks_by_default(config) {
-        covers(rules(config), source)
+        subnets_cover(api_port_rules(config), source)
     } else {
         // If traffic is accepted by default, each rule drops the sources that it does not list.
-        rules(config).all(|rule| covers([rule].into_iter(), source))
+        api_port_rules(config).all(|rule| subnets_cover([rule].into_iter(), source))
     }
 }
 
@@ -26,15 +26,15 @@ pub fn admits(config: &Config, source: IpNet) -> bool {
 pub(crate) fn admits_nobody(config: &Config) -> bool {
     let is_empty = |rule: &Value| items(&rule["ingress"]).is_empty();
     if blocks_by_default(config) {
-        rules(config).all(is_empty)
+        api_port_rules(config).all(is_empty)
     } else {
-        rules(config).any(is_empty)
+        api_port_rules(config).any(is_empty)
     }
 }
 
 /// Whether the subnets of these rules together contain all of `source`. A rule does not count if
 /// one of its exceptions overlaps `source`.
-fn covers<'a>(rules: impl Iterator<Item = &'a Value>, source: IpNet) -> bool {
+fn subnets_cover<'a>(rules: impl Iterator<Item = &'a Value>, source: IpNet) -> bool {
     let networks = |rule: &'a Value, field: &'static str| {
         items(&rule["ingress"])
             .iter()
@@ -51,18 +51,19 @@ fn covers<'a>(rules: impl Iterator<Item = &'a Value>, source: IpNet) -> bool {
 }
 
 fn blocks_by_default(config: &Config) -> bool {
-    of_kind(config, "NetworkDefaultActionConfig").any(|action| action["ingress"] == "block")
+    documents_of_kind(config, "NetworkDefaultActionConfig")
+        .any(|action| action["ingress"] == "block")
 }
 
 /// The rules for the port of the Talos API.
-fn rules(config: &Config) -> impl Iterator<Item = &Value> {
-    of_kind(config, "NetworkRuleConfig").filter(|rule| {
+fn api_port_rules(config: &Config) -> impl Iterator<Item = &Value> {
+    documents_of_kind(config, "NetworkRuleConfig").filter(|rule| {
         let selector = &rule["portSelector"];
         selector["protocol"] == "tcp" && items(&selector["ports"]).iter().any(has_api_port)
     })
 }
 
-fn of_kind<'a>(config: &'a Config, kind: &'a str) -> impl Iterator<Item = &'a Value> {
+fn documents_of_kind<'a>(config: &'a Config, kind: &'a str) -> impl Iterator<Item = &'a Value> {
     config
         .documents()
         .iter()

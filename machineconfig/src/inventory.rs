@@ -1,5 +1,8 @@
 //! Lists the settings and list items of a configuration as digests, so that the same change can be
 //! recognized on different machines [one-gate].
+//!
+//! A *part* is one setting or list item. Its *place* is a digest of where it is in the
+//! configuration, and so identifies the same part on every machine of a cluster.
 
 use crate::component::{Component, at_version};
 use crate::config::{Config, Document, Id};
@@ -50,7 +53,7 @@ impl Inventory {
     pub fn of(config: &Config) -> Self {
         let main = config.documents().first().map(Document::value);
         let token = main.and_then(|main| main["machine"]["token"].as_str());
-        let mut listing = Listing {
+        let mut builder = InventoryBuilder {
             key: Sha256::digest(token.unwrap_or_default()).into(),
             entries: BTreeMap::new(),
             repeats: HashMap::new(),
@@ -67,13 +70,13 @@ impl Inventory {
                 format!("{}: ", document.kind())
             };
             let top = Position {
-                place: listing.digest(0, &identity),
+                place: builder.digest(0, &identity),
                 path,
                 ty: document.kind_entry().map(|kind| &kind.ty),
             };
-            listing.add(&top, &settings(document));
+            builder.add(&top, &comparable_settings(document));
         }
-        Self(listing.entries)
+        Self(builder.entries)
     }
 
     /// Returns the digest of the value at the place of a part.
@@ -149,12 +152,15 @@ impl fmt::Display for Part {
 
 /// Returns the normalized settings of a document, without the fields that identify the document,
 /// and without the Kubernetes version in images.
-fn settings(document: &Document) -> Value {
+fn comparable_settings(document: &Document) -> Value {
     let mut settings = normalize::of(document);
     if let Some(fields) = settings.as_object_mut() {
         fields.retain(|key, _| !Id::FIELDS.contains(&key.as_str()));
     }
-    for (kind, pointer) in Component::ALL.into_iter().flat_map(Component::images) {
+    for (kind, pointer) in Component::ALL
+        .into_iter()
+        .flat_map(Component::image_locations)
+    {
         if kind == document.kind()
             && let Some(Value::String(image)) = settings.pointer_mut(pointer)
             && let Some(without_version) = at_version(image, "")
@@ -174,7 +180,7 @@ struct Position {
 }
 
 /// An inventory that is being built.
-struct Listing {
+struct InventoryBuilder {
     key: [u8; 32],
     entries: BTreeMap<u64, Entry>,
     /// How often each list item has appeared so far, by its digest. This gives repeated items
@@ -182,16 +188,18 @@ struct Listing {
     repeats: HashMap<u64, usize>,
 }
 
-impl Listing {
+impl InventoryBuilder {
+    /// Adds entries for a value and for everything inside it.
     fn add(&mut self, at: &Position, value: &Value) {
         match value {
             Value::Object(fields) => {
                 self.insert(at, at.place, "", fields.is_empty());
                 for (key, field) in fields {
-                    let is_named = at.ty.is_some_and(Type::is_struct);
+                    // The keys of maps stay out of the path, because they may be secret.
+                    let is_struct_field = at.ty.is_some_and(Type::is_struct);
                     let below = Position {
                         place: self.digest(at.place, &format!(".{key}")),
-                        path: if is_named {
+                        path: if is_struct_field {
                             format!("{}{key}.", at.path)
                         } else {
                             at.path.clone()
@@ -244,6 +252,8 @@ impl Listing {
         self.insert(at, place, &order, false);
     }
 
+    /// Returns the place of the next list item with this text. Each call counts as one more
+    /// occurrence of the item.
     fn place_of_item(&mut self, at: &Position, text: &str) -> u64 {
         let item_digest = self.digest(at.place, &format!("item {text}"));
         let repeats = self.repeats.entry(item_digest).or_default();

@@ -16,7 +16,7 @@ const SECRETBOX: &str = "secrets.secretboxencryptionsecret";
 const AESCBC: &str = "secrets.aescbcencryptionsecret";
 
 /// A field of the secrets bundle, and where to find its value.
-struct Row {
+struct BundleField {
     /// The path of the field in the bundle.
     field: &'static str,
     /// Reads the value from a parsed bundle.
@@ -26,8 +26,8 @@ struct Row {
     places: &'static [(&'static str, &'static str)],
 }
 
-const TABLE: [Row; 15] = [
-    Row {
+const BUNDLE_FIELDS: [BundleField; 15] = [
+    BundleField {
         field: "cluster.id",
         in_bundle: |secrets| Some(&secrets.cluster_id),
         places: &[
@@ -35,7 +35,7 @@ const TABLE: [Row; 15] = [
             ("DiscoveryIdentityConfig", "/clusterID"),
         ],
     },
-    Row {
+    BundleField {
         field: "cluster.secret",
         in_bundle: |secrets| Some(&secrets.cluster_secret),
         places: &[
@@ -43,88 +43,88 @@ const TABLE: [Row; 15] = [
             ("DiscoveryIdentityConfig", "/clusterSecret"),
         ],
     },
-    Row {
+    BundleField {
         field: "trustdinfo.token",
         in_bundle: |secrets| Some(&secrets.machine_token),
         places: &[(MAIN, "/machine/token")],
     },
-    Row {
+    BundleField {
         field: "secrets.bootstraptoken",
         in_bundle: |secrets| Some(&secrets.bootstrap_token),
         places: &[(MAIN, "/cluster/token")],
     },
-    Row {
+    BundleField {
         field: SECRETBOX,
         in_bundle: |secrets| secrets.secretbox.as_deref(),
         places: &[],
     },
-    Row {
+    BundleField {
         field: AESCBC,
         in_bundle: |secrets| secrets.aescbc.as_deref(),
         places: &[],
     },
-    Row {
+    BundleField {
         field: "certs.os.crt",
-        in_bundle: |secrets| Some(text(&secrets.talos.crt)),
+        in_bundle: |secrets| Some(pem_text(&secrets.talos.crt)),
         places: &[(MAIN, "/machine/ca/crt")],
     },
-    Row {
+    BundleField {
         field: "certs.os.key",
-        in_bundle: |secrets| Some(text(&secrets.talos.key)),
+        in_bundle: |secrets| Some(pem_text(&secrets.talos.key)),
         places: &[(MAIN, "/machine/ca/key")],
     },
-    Row {
+    BundleField {
         field: "certs.k8s.crt",
-        in_bundle: |secrets| Some(text(&secrets.kubernetes.crt)),
+        in_bundle: |secrets| Some(pem_text(&secrets.kubernetes.crt)),
         places: &[
             (MAIN, "/cluster/ca/crt"),
             ("KubeAPIServerCAConfig", "/issuingCA/cert"),
             ("KubeAPIServerCAConfig", "/acceptedCAs/0"),
         ],
     },
-    Row {
+    BundleField {
         field: "certs.k8s.key",
-        in_bundle: |secrets| Some(text(&secrets.kubernetes.key)),
+        in_bundle: |secrets| Some(pem_text(&secrets.kubernetes.key)),
         places: &[
             (MAIN, "/cluster/ca/key"),
             ("KubeAPIServerCAConfig", "/issuingCA/key"),
         ],
     },
-    Row {
+    BundleField {
         field: "certs.k8saggregator.crt",
-        in_bundle: |secrets| Some(text(&secrets.aggregator.crt)),
+        in_bundle: |secrets| Some(pem_text(&secrets.aggregator.crt)),
         places: &[
             (MAIN, "/cluster/aggregatorCA/crt"),
             ("KubeAggregatorCAConfig", "/issuingCA/cert"),
         ],
     },
-    Row {
+    BundleField {
         field: "certs.k8saggregator.key",
-        in_bundle: |secrets| Some(text(&secrets.aggregator.key)),
+        in_bundle: |secrets| Some(pem_text(&secrets.aggregator.key)),
         places: &[
             (MAIN, "/cluster/aggregatorCA/key"),
             ("KubeAggregatorCAConfig", "/issuingCA/key"),
         ],
     },
-    Row {
+    BundleField {
         field: "certs.etcd.crt",
-        in_bundle: |secrets| Some(text(&secrets.etcd.crt)),
+        in_bundle: |secrets| Some(pem_text(&secrets.etcd.crt)),
         places: &[
             (MAIN, "/cluster/etcd/ca/crt"),
             ("EtcdCAConfig", "/issuingCA/cert"),
         ],
     },
-    Row {
+    BundleField {
         field: "certs.etcd.key",
-        in_bundle: |secrets| Some(text(&secrets.etcd.key)),
+        in_bundle: |secrets| Some(pem_text(&secrets.etcd.key)),
         places: &[
             (MAIN, "/cluster/etcd/ca/key"),
             ("EtcdCAConfig", "/issuingCA/key"),
         ],
     },
-    Row {
+    BundleField {
         field: "certs.k8sserviceaccount.key",
-        in_bundle: |secrets| Some(text(&secrets.service_account)),
+        in_bundle: |secrets| Some(pem_text(&secrets.service_account)),
         places: &[
             (MAIN, "/cluster/serviceAccount/key"),
             ("KubeServiceAccountConfig", "/issuer/privateKey"),
@@ -132,7 +132,7 @@ const TABLE: [Row; 15] = [
     },
 ];
 
-fn text(pem: &Pem) -> &str {
+fn pem_text(pem: &Pem) -> &str {
     &pem.text
 }
 
@@ -167,13 +167,13 @@ impl Keys {
         let values = config_values(config);
         let is_encrypted = !Encryption::of(config).keys().is_empty();
         let is_missing = |field: &&str| {
-            if Self::is_encryption(field) {
+            if Self::is_encryption_field(field) {
                 !is_encrypted
             } else {
                 !values.contains_key(field)
             }
         };
-        match TABLE.iter().map(|row| row.field).find(is_missing) {
+        match BUNDLE_FIELDS.iter().map(|row| row.field).find(is_missing) {
             Some(field) => Err(field),
             None => Ok(bundle_yaml(values, &Entries::of(config))),
         }
@@ -195,33 +195,35 @@ impl Keys {
     /// encryption key counts, too. Encryption keys are ignored on a worker, which does not use
     /// them.
     pub fn replaced_in(&self, new: &Self) -> Vec<&'static str> {
-        let both = self.encryption.as_ref().zip(new.encryption.as_ref());
-        let changes_encryption = both.is_some_and(|(old, new)| !old.is_empty() && old != new);
+        let changes_encryption = match (&self.encryption, &new.encryption) {
+            (Some(old), Some(new)) => !old.is_empty() && old != new,
+            _ => false,
+        };
         let is_replaced = |field: &&str| match (self.values.get(field), new.values.get(field)) {
-            (old, new) if Self::is_encryption(field) => changes_encryption && old != new,
+            (old, new) if Self::is_encryption_field(field) => changes_encryption && old != new,
             (Some(old), Some(new)) => old != new,
             (None, _) | (_, None) => false,
         };
-        let mut fields: Vec<_> = TABLE
+        let mut fields: Vec<_> = BUNDLE_FIELDS
             .iter()
             .map(|row| row.field)
             .filter(is_replaced)
             .collect();
-        if changes_encryption && !fields.iter().any(|field| Self::is_encryption(field)) {
+        if changes_encryption && !fields.iter().any(|field| Self::is_encryption_field(field)) {
             fields.push(ENCRYPTION);
         }
         fields
     }
 
     /// Whether a field of the bundle belongs to the encryption of the Secrets in etcd.
-    fn is_encryption(field: &str) -> bool {
+    fn is_encryption_field(field: &str) -> bool {
         [SECRETBOX, AESCBC, ENCRYPTION].contains(&field)
     }
 
     /// Whether Kubernetes may have written Secrets or issued tokens that depend on this field of
     /// the bundle.
     pub fn protects_data(field: &str) -> bool {
-        Self::is_encryption(field) || [ISSUER, ACCEPTED].contains(&field)
+        Self::is_encryption_field(field) || [ISSUER, ACCEPTED].contains(&field)
     }
 
     /// Whether `all` has each of these keys.
@@ -267,7 +269,7 @@ impl Secrets {
         let placeholders = Self::placeholders("unknown");
         let mut values = bundle_values(&placeholders);
         if !Encryption::of(config).is_empty() {
-            values.retain(|field, _| !Keys::is_encryption(field));
+            values.retain(|field, _| !Keys::is_encryption_field(field));
         }
         values.extend(config_values(config));
         Self::parse(&bundle_yaml(values, &Entries::of(config))).unwrap_or(placeholders)
@@ -298,7 +300,7 @@ fn bundle_yaml(values: BTreeMap<&'static str, String>, entries: &Entries) -> Str
 }
 
 fn bundle_values(secrets: &Secrets) -> BTreeMap<&'static str, String> {
-    TABLE
+    BUNDLE_FIELDS
         .iter()
         .filter_map(|row| Some((row.field, (row.in_bundle)(secrets)?.to_owned())))
         .collect()
@@ -307,7 +309,7 @@ fn bundle_values(secrets: &Secrets) -> BTreeMap<&'static str, String> {
 /// Returns the fields of a bundle that a configuration has, with their values.
 fn config_values(config: &Config) -> BTreeMap<&'static str, String> {
     let encryption = Encryption::of(config);
-    let found = TABLE.iter().map(|row| {
+    let found = BUNDLE_FIELDS.iter().map(|row| {
         let value = row
             .places
             .iter()

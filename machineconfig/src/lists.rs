@@ -12,7 +12,7 @@ use std::collections::{HashMap, VecDeque};
 
 /// The lists in the main document whose items have names. Each row has the path of the list, its
 /// JSON pointer, and the field that names an item.
-const NAMED: [(&str, &str, &str); 2] = [
+const NAMED_LISTS: [(&str, &str, &str); 2] = [
     ("machine.files", "/machine/files", "path"),
     ("machine.kernel.modules", "/machine/kernel/modules", "name"),
 ];
@@ -23,8 +23,9 @@ impl Config {
     /// positions, and items with the same name keep their relative order.
     #[must_use]
     pub fn in_order_of(mut self, current: &Self) -> Self {
-        for (_, pointer, field) in NAMED {
-            if let Some((old, new)) = current.find(MAIN, pointer).zip(self.find(MAIN, pointer))
+        for (_, pointer, field) in NAMED_LISTS {
+            if let Some(old) = current.find(MAIN, pointer)
+                && let Some(new) = self.find(MAIN, pointer)
                 && items(new).len() > 1
             {
                 let ordered = reordered(items(old), items(new), field);
@@ -38,9 +39,9 @@ impl Config {
     /// only in that order.
     #[must_use]
     pub fn with_sorted_lists(mut self) -> Self {
-        for (_, pointer, field) in NAMED {
+        for (_, pointer, field) in NAMED_LISTS {
             if let Some(Value::Array(mut sorted)) = self.find(MAIN, pointer).cloned() {
-                sorted.sort_by(|left, right| name(left, field).cmp(name(right, field)));
+                sorted.sort_by(|left, right| item_name(left, field).cmp(item_name(right, field)));
                 self.set_field(pointer, sorted.into());
             }
         }
@@ -50,7 +51,7 @@ impl Config {
 
 /// Returns the field that names the items of a list, if they have names.
 pub(crate) fn naming_field(kind: &str, path: &str) -> Option<&'static str> {
-    let (.., field) = NAMED
+    let (.., field) = NAMED_LISTS
         .into_iter()
         .find(|(list, ..)| kind == MAIN && *list == path)?;
     Some(field)
@@ -61,7 +62,7 @@ pub(crate) fn naming_field(kind: &str, path: &str) -> Option<&'static str> {
 pub(crate) fn positions(old: &[Value], new: &[Value], field: &str) -> Vec<Option<usize>> {
     let mut unpaired = positions_by_name(old, field);
     new.iter()
-        .map(|entry| unpaired.get_mut(name(entry, field))?.pop_front())
+        .map(|entry| unpaired.get_mut(item_name(entry, field))?.pop_front())
         .collect()
 }
 
@@ -81,7 +82,7 @@ fn reordered(old: &[Value], new: &[Value], field: &str) -> Value {
             None => entry,
         };
         let next = unused_by_name
-            .get_mut(name(name_source, field))?
+            .get_mut(item_name(name_source, field))?
             .pop_front()?;
         new.get(next).cloned()
     });
@@ -92,14 +93,14 @@ fn positions_by_name<'a>(list: &'a [Value], field: &str) -> HashMap<&'a str, Vec
     let mut found: HashMap<&str, VecDeque<usize>> = HashMap::new();
     for (position, entry) in list.iter().enumerate() {
         found
-            .entry(name(entry, field))
+            .entry(item_name(entry, field))
             .or_default()
             .push_back(position);
     }
     found
 }
 
-fn name<'a>(entry: &'a Value, field: &str) -> &'a str {
+fn item_name<'a>(entry: &'a Value, field: &str) -> &'a str {
     entry[field].as_str().unwrap_or_default()
 }
 

@@ -10,7 +10,7 @@ use serde_json::Value;
 
 /// The merged fields, each with the kind of its document. They have the tag `merge:"replace"` in
 /// `pkg/machinery/config/types` of Talos v1.14.0-rc.1.
-const FIELDS: [(&str, &str); 7] = [
+const MERGED_FIELDS: [(&str, &str); 7] = [
     ("BGPInstanceConfig", "advertise"),
     ("BGPInstanceConfig", "importRoutes"),
     ("BGPInstanceConfig", "neighbors"),
@@ -34,14 +34,17 @@ pub struct MergedField<'a> {
 impl Config {
     /// Returns the fields that Talos's patcher would replace, and that Ichor merges.
     pub fn merged_fields(&self) -> Vec<MergedField<'_>> {
-        self.documents().iter().flat_map(of_document).collect()
+        self.documents()
+            .iter()
+            .flat_map(fields_in_document)
+            .collect()
     }
 }
 
 /// Returns the merged fields of one document. Empty fields are left out, because Talos replaces
 /// nothing with an empty value.
-pub(crate) fn of_document(document: &Document) -> impl Iterator<Item = MergedField<'_>> {
-    let fields_of_kind = FIELDS
+pub(crate) fn fields_in_document(document: &Document) -> impl Iterator<Item = MergedField<'_>> {
+    let fields_of_kind = MERGED_FIELDS
         .into_iter()
         .filter(|(kind, _)| *kind == document.kind());
     fields_of_kind.filter_map(|(_, name)| {

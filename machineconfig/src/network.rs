@@ -30,6 +30,9 @@ pub(crate) const LINKS: [&str; 10] = [
 /// The kinds of documents whose name is a virtual IP address.
 pub(crate) const VIRTUAL: [&str; 2] = ["HCloudVIPConfig", "Layer2VIPConfig"];
 
+const DEFAULT_KUBE_PRISM_PORT: u64 = 7445;
+const DEFAULT_API_SERVER_PORT: u16 = 6443;
+
 /// A link that a configuration sets up: a physical one, a VLAN, a bond, a bridge or a tunnel.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Link {
@@ -124,7 +127,7 @@ pub fn kube_prism_port(config: &Config) -> Option<u64> {
         }
         let feature = document.value().pointer("/machine/features/kubePrism")?;
         let port = feature["port"].as_u64().filter(|port| *port != 0);
-        (feature["enabled"] == true).then_some(port.unwrap_or(7445))
+        (feature["enabled"] == true).then_some(port.unwrap_or(DEFAULT_KUBE_PRISM_PORT))
     })
 }
 
@@ -149,7 +152,10 @@ pub fn api_server_port(config: &Config) -> u16 {
         let port = u16::try_from(port).ok()?;
         (port != 0).then_some(port)
     };
-    places.into_iter().find_map(port_at).unwrap_or(6443)
+    places
+        .into_iter()
+        .find_map(port_at)
+        .unwrap_or(DEFAULT_API_SERVER_PORT)
 }
 
 /// Returns the static host name.
@@ -171,15 +177,15 @@ fn links_of(document: &Document) -> Vec<Link> {
     let kind = document.kind();
     let value = document.value();
     if LINKS.contains(&kind) {
-        let mut link = link_in_document(value);
+        let mut link = link_in_separate_document(value);
         link.dummy = kind == "DummyLinkConfig";
         let peer = value["peer"]
             .is_object()
-            .then(|| link_in_document(&value["peer"]));
+            .then(|| link_in_separate_document(&value["peer"]));
         return [link].into_iter().chain(peer).collect();
     }
     if matches!(kind, "DHCPv4Config" | "DHCPv6Config") {
-        let mut link = link_in_document(value);
+        let mut link = link_in_separate_document(value);
         link.dhcp = true;
         return vec![link];
     }
@@ -190,9 +196,12 @@ fn links_of(document: &Document) -> Vec<Link> {
         }
         let name = interface_name(interface);
         for vlan in items(&interface["vlans"]) {
-            links.push(link_in_main(format!("{name}.{}", vlan["vlanId"]), vlan));
+            links.push(link_in_main_document(
+                format!("{name}.{}", vlan["vlanId"]),
+                vlan,
+            ));
         }
-        let mut link = link_in_main(name, interface);
+        let mut link = link_in_main_document(name, interface);
         // Ichor renders the link of `spec.network` as the first interface, selected by its MAC
         // address. Patches add their interfaces after it.
         let selector = &interface["deviceSelector"];
@@ -205,7 +214,7 @@ fn links_of(document: &Document) -> Vec<Link> {
     links
 }
 
-fn link_in_document(value: &Value) -> Link {
+fn link_in_separate_document(value: &Value) -> Link {
     let name = value["name"].as_str().unwrap_or_default();
     let addresses = items(&value["addresses"])
         .iter()
@@ -219,7 +228,7 @@ fn link_in_document(value: &Value) -> Link {
     }
 }
 
-fn link_in_main(name: String, value: &Value) -> Link {
+fn link_in_main_document(name: String, value: &Value) -> Link {
     let addresses = items(&value["addresses"]).iter().chain([&value["cidr"]]);
     Link {
         name,

@@ -133,7 +133,7 @@ impl Patch {
         let mut all = Vec::new();
         for step in steps {
             if let Step::Merge(document) = step {
-                let fields = merged::of_document(document);
+                let fields = merged::fields_in_document(document);
                 all.extend(fields.map(|field| Step::Clear(document.id.clone(), field.name)));
             }
             all.push(step.clone());

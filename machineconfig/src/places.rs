@@ -1,8 +1,9 @@
 //! Reads and moves the settings that Talos accepts in two places [protect-values].
 //!
-//! The keys, the identity and the networks of a cluster can be in fields of the main document, or
-//! in separate documents. The *meaning* of such a group of settings is its value in the form of the
-//! separate document, with all defaults. It is the same in both places.
+//! The keys, the identity and the networks of a cluster can be in fields of the main document
+//! (`v1alpha1`), or in separate documents such as `KubeNetworkConfig`. To compare or move such a
+//! group of settings, Ichor first reads its *canonical value*: the settings as the separate
+//! document would have them, with all defaults filled in. That value is the same in both places.
 
 mod forms;
 
@@ -13,7 +14,7 @@ use crate::encryption::{self, Encryption};
 use crate::schema::MAIN;
 use crate::yaml::Node;
 use crate::{network, normalize};
-use forms::Form::{self, Authority, Certificates, Key, Plain};
+use forms::ValueType::{self, Authority, Certificates, Key, Plain};
 use serde_json::{Value, json};
 use std::borrow::Cow;
 
@@ -34,13 +35,15 @@ pub(crate) enum Group {
 /// Where a configuration has a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Place {
+    /// In fields of the main document.
     Fields,
+    /// In a separate document.
     Document,
 }
 
 /// A setting of a group: its JSON pointer in the main document, its field name in the separate
 /// document, and how its value is converted. An empty name stands for the whole separate document.
-type Field = (&'static str, &'static str, Form);
+type Field = (&'static str, &'static str, ValueType);
 
 impl Group {
     pub const ALL: [Self; 9] = [
@@ -117,8 +120,8 @@ impl Group {
             .any(|value| !value.is_null() && value != "" && *value != json!([]))
     }
 
-    /// Returns the meaning of the group: its settings in the form of the separate document, with
-    /// defaults filled in.
+    /// Returns the canonical value of the group: its settings as the separate document would have
+    /// them, with defaults filled in.
     ///
     /// Returns `None` if the group is absent, or is in both places. Such a group is never moved, so
     /// that validation still reports the conflict.
@@ -127,51 +130,57 @@ impl Group {
         if place == Place::Document && self.has_fields(config) {
             return None;
         }
-        let mut meaning = self
+        let mut canonical = self
             .document(config)
-            .map_or_else(|| self.read_fields(config), settings);
+            .map_or_else(|| self.read_fields(config), document_settings);
         match self {
             Self::Cluster | Self::Identity => {}
-            Self::Network => forms::complete_network(&mut meaning, config, place),
+            Self::Network => forms::complete_network(&mut canonical, config, place),
             Self::TalosCa | Self::KubernetesCa | Self::AggregatorCa | Self::EtcdCa => {
-                forms::complete_authority(&mut meaning);
+                forms::complete_authority(&mut canonical);
             }
-            Self::Accounts => forms::complete_accounts(&mut meaning, network::endpoint(config)),
+            Self::Accounts => forms::complete_accounts(&mut canonical, network::endpoint(config)),
             Self::Encryption => {
-                meaning = json!({"config": Encryption::of(config).to_config_field()});
+                canonical = json!({"config": Encryption::of(config).to_config_field()});
             }
         }
-        Some(meaning)
+        Some(canonical)
     }
 
-    /// Returns a copy of `config` in which the group has `meaning`, and is written in `place`.
-    /// Returns `None` if that place cannot express the meaning.
-    pub fn with_meaning(self, config: &Config, place: Place, meaning: &Value) -> Option<Config> {
+    /// Returns a copy of `config` in which the group has the value `canonical`, and is written in
+    /// `place`. Returns `None` if that place cannot express the value.
+    pub fn with_canonical(
+        self,
+        config: &Config,
+        place: Place,
+        canonical: &Value,
+    ) -> Option<Config> {
         let mut changed = config.clone();
         self.remove(&mut changed);
         match place {
-            Place::Fields => self.write_fields(&mut changed, meaning),
+            Place::Fields => self.write_fields(&mut changed, canonical),
             Place::Document => changed
                 .documents
-                .extend(self.to_documents(config, meaning)?),
+                .extend(self.to_documents(config, canonical)?),
         }
-        self.has_meaning(&changed, meaning).then_some(changed)
+        self.has_canonical(&changed, canonical).then_some(changed)
     }
 
-    /// Makes the group in `config` resemble the group in `model`, without changing its meaning.
+    /// Writes the group in `config` like the group in `reference`, without changing its canonical
+    /// value.
     ///
-    /// If the meaning is the same in both, the group is copied as `model` writes it. Otherwise it
-    /// only moves to the place that `model` uses.
-    pub fn follow(self, config: &mut Config, model: &Config) {
-        if self.raw_values(config).eq(self.raw_values(model)) {
+    /// If that value is the same in both configurations, the group is copied exactly as `reference`
+    /// writes it. Otherwise it only moves to the place that `reference` uses.
+    pub fn write_like(self, config: &mut Config, reference: &Config) {
+        if self.raw_values(config).eq(self.raw_values(reference)) {
             return;
         }
-        let Some((meaning, place)) = self.read(config).zip(self.place(model)) else {
+        let (Some(canonical), Some(place)) = (self.read(config), self.place(reference)) else {
             return;
         };
         let mut copied = config.clone();
-        self.copy(&mut copied, model);
-        if !self.has_meaning(&copied, &meaning) {
+        self.copy(&mut copied, reference);
+        if !self.has_canonical(&copied, &canonical) {
             self.move_to(config, place);
         } else if !copied.same_meaning(config) {
             // The copy is skipped if it differs only in empty fields, because stored hashes depend
@@ -180,11 +189,11 @@ impl Group {
         }
     }
 
-    /// Moves the group, unless that would change its meaning.
+    /// Moves the group, unless that would change its canonical value.
     pub fn move_to(self, config: &mut Config, place: Place) {
         if self.place(config) != Some(place)
-            && let Some(meaning) = self.read(config)
-            && let Some(moved) = self.with_meaning(config, place, &meaning)
+            && let Some(canonical) = self.read(config)
+            && let Some(moved) = self.with_canonical(config, place, &canonical)
         {
             *config = moved;
         }
@@ -205,17 +214,17 @@ impl Group {
         config.documents.extend(documents.cloned());
     }
 
-    fn has_meaning(self, config: &Config, meaning: &Value) -> bool {
+    fn has_canonical(self, config: &Config, canonical: &Value) -> bool {
         if self == Self::Encryption {
-            return Encryption::of(config).has_same_keys(&Encryption::read(&meaning["config"]));
+            return Encryption::of(config).has_same_keys(&Encryption::read(&canonical["config"]));
         }
-        let mut wanted = meaning.clone();
+        let mut wanted = canonical.clone();
         let actual = self.read(config).unwrap_or_default();
         // Only control planes install a CNI, and the documents of a worker name none.
         if self == Self::Network && (actual["cni"].is_null() || wanted["cni"].is_null()) {
             wanted["cni"] = actual["cni"].clone();
         }
-        forms::comparable(&actual) == forms::comparable(&wanted)
+        forms::without_pem_whitespace(&actual) == forms::without_pem_whitespace(&wanted)
     }
 
     fn document(self, config: &Config) -> Option<&Document> {
@@ -246,47 +255,47 @@ impl Group {
     }
 
     fn read_fields(self, config: &Config) -> Value {
-        let mut meaning = json!({});
-        for (pointer, name, form) in self.fields() {
+        let mut canonical = json!({});
+        for (pointer, name, value_type) in self.fields() {
             match config.find(MAIN, pointer) {
-                Some(whole) if name.is_empty() => meaning = whole.clone(),
-                Some(value) => meaning[name] = form.for_document(value),
+                Some(whole) if name.is_empty() => canonical = whole.clone(),
+                Some(value) => canonical[name] = value_type.for_separate_document(value),
                 None => {}
             }
         }
-        forms::without_empty(meaning)
+        forms::without_empty(canonical)
     }
 
-    fn write_fields(self, config: &mut Config, meaning: &Value) {
+    fn write_fields(self, config: &mut Config, canonical: &Value) {
         let values = if self == Self::Encryption {
-            let encryption = Encryption::read(&meaning["config"]);
+            let encryption = Encryption::read(&canonical["config"]);
             let [secretbox, aescbc] = encryption.first_keys();
             json!({"secretbox": secretbox, "aescbc": aescbc})
         } else if self == Self::Network {
-            json!({"": forms::network_fields(meaning)})
+            json!({"": forms::network_fields(canonical)})
         } else {
-            meaning.clone()
+            canonical.clone()
         };
-        for (pointer, name, form) in self.fields() {
+        for (pointer, name, value_type) in self.fields() {
             if !values[name].is_null() {
-                config.set_field(pointer, form.for_fields(&values[name]));
+                config.set_field(pointer, value_type.for_main_document(&values[name]));
             }
         }
     }
 
-    fn to_documents(self, config: &Config, meaning: &Value) -> Option<Vec<Document>> {
+    fn to_documents(self, config: &Config, canonical: &Value) -> Option<Vec<Document>> {
         let bodies = match self {
             // The document requires a cluster name, which the main document of a worker may lack.
-            Self::Cluster if meaning["clusterName"].is_null() => return None,
-            Self::Network => forms::network_documents(meaning, config),
-            Self::KubernetesCa => vec![forms::authority_document(meaning)],
+            Self::Cluster if canonical["clusterName"].is_null() => return None,
+            Self::Network => forms::network_documents(canonical, config),
+            Self::KubernetesCa => vec![forms::authority_document(canonical)],
             Self::Cluster
             | Self::Identity
             | Self::TalosCa
             | Self::AggregatorCa
             | Self::EtcdCa
             | Self::Accounts
-            | Self::Encryption => vec![meaning.clone()],
+            | Self::Encryption => vec![canonical.clone()],
         };
         let documents = self.kinds().iter().zip(bodies).map(|(kind, mut body)| {
             body["apiVersion"] = "v1alpha1".into();
@@ -298,7 +307,7 @@ impl Group {
 }
 
 /// Returns the settings of a document, without `apiVersion`, `kind` and empty fields.
-fn settings(document: &Document) -> Value {
+fn document_settings(document: &Document) -> Value {
     let mut settings = normalize::of(document);
     settings["apiVersion"].take();
     settings["kind"].take();
@@ -348,7 +357,7 @@ impl Config {
             }
         }
         for group in Group::ALL {
-            group.follow(&mut self, model);
+            group.write_like(&mut self, model);
         }
         self
     }

@@ -5,23 +5,23 @@ use crate::schema::{self, MAIN, Type};
 /// Maximum edit distance between a misspelled name and its suggestion.
 const DISTANCE_MAX: usize = 2;
 
-/// Returns a remark such as ` (did you mean "LinkConfig"?)` for an unknown kind. The remark is
+/// Returns a hint such as ` (did you mean "LinkConfig"?)` for an unknown kind. The hint is
 /// empty if no known kind is similar.
-pub(crate) fn of_kind(kind: &str) -> String {
-    remark(closest(kind, schema::kinds()))
+pub(crate) fn hint_for_kind(kind: &str) -> String {
+    did_you_mean(closest_name(kind, schema::kinds()))
 }
 
-/// Returns a "did you mean" remark for the path of an unknown field. The remark is empty if the
+/// Returns a "did you mean" hint for the path of an unknown field. The hint is empty if the
 /// field's parent has no similar field.
-pub(crate) fn of_field(path: &str) -> String {
+pub(crate) fn hint_for_field(path: &str) -> String {
     let (document, field) = path.split_once(": ").unwrap_or((MAIN, path));
     let kind = document.split(' ').next().and_then(schema::kind);
-    remark(kind.and_then(|kind| closest_field(&kind.ty, field)))
+    did_you_mean(kind.and_then(|kind| closest_field(&kind.ty, field)))
 }
 
-/// Returns a "did you mean" remark for an unknown key of the struct named `parent`.
-pub(crate) fn of_key(parent: &str, key: &str) -> String {
-    remark(closest(key, schema::fields(parent).keys()))
+/// Returns a "did you mean" hint for an unknown key of the struct named `parent`.
+pub(crate) fn hint_for_key(parent: &str, key: &str) -> String {
+    did_you_mean(closest_name(key, schema::fields(parent).keys()))
 }
 
 /// Follows a path through the schema, and returns the known field that is most similar to the last
@@ -30,14 +30,17 @@ fn closest_field(ty: &'static Type, path: &str) -> Option<&'static String> {
     let path = path.trim_start_matches('.');
     match ty {
         Type::Pointer(inner) => closest_field(inner, path),
-        Type::List(_) | Type::Keyed(_) => closest_field(ty.item(), path.split_once(']')?.1),
-        // The key of a map may have dots.
+        Type::List(_) | Type::Keyed(_) => {
+            let (_index, rest) = path.split_once(']')?;
+            closest_field(ty.item(), rest)
+        }
+        // The key of a map may contain dots, so try every position at which the key could end.
         Type::Map(of) => path
             .match_indices(['.', '['])
             .find_map(|(end, _)| closest_field(of, &path[end..])),
         Type::Struct(name) => match path.find(['.', '[']) {
             Some(end) => closest_field(ty.field(&path[..end])?, &path[end..]),
-            None => closest(path, schema::fields(name).keys()),
+            None => closest_name(path, schema::fields(name).keys()),
         },
         _ => None,
     }
@@ -45,7 +48,10 @@ fn closest_field(ty: &'static Type, path: &str) -> Option<&'static String> {
 
 /// Returns the known name that is most similar to `wrong`, ignoring case. Short names must match
 /// more closely: at most one edit is allowed for every three letters.
-fn closest(wrong: &str, known: impl Iterator<Item = &'static String>) -> Option<&'static String> {
+fn closest_name(
+    wrong: &str,
+    known: impl Iterator<Item = &'static String>,
+) -> Option<&'static String> {
     let lower = wrong.to_lowercase();
     let similar = known.filter(|name| name.len().abs_diff(wrong.len()) <= DISTANCE_MAX);
     let (distance, name) = similar
@@ -54,7 +60,7 @@ fn closest(wrong: &str, known: impl Iterator<Item = &'static String>) -> Option<
     (name != wrong && distance <= DISTANCE_MAX.min(wrong.len() / 3)).then_some(name)
 }
 
-fn remark(name: Option<&String>) -> String {
+fn did_you_mean(name: Option<&String>) -> String {
     name.map(|name| format!(" (did you mean {name:?}?)"))
         .unwrap_or_default()
 }

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 /// The document that has the Kubernetes CA since contract v1.14. It has PEM as text, while the main
 /// document has PEM in base64.
-const DOCUMENT: &str = "KubeAPIServerCAConfig";
+const KUBERNETES_CA_KIND: &str = "KubeAPIServerCAConfig";
 
 /// The CA certificates that a machine has for the Talos API or the Kubernetes API, as PEM.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -28,23 +28,24 @@ impl Trust {
     pub fn read(configuration: &str, ca: ClusterCa) -> Option<Self> {
         let nodes = yaml::parse(configuration, MAX_NODES).ok()?;
         let documents: Vec<Value> = nodes.iter().map(yaml::Node::to_value).collect();
-        let is_separate =
-            |document: &&Value| ca == ClusterCa::Kubernetes && document["kind"] == DOCUMENT;
+        let is_separate = |document: &&Value| {
+            ca == ClusterCa::Kubernetes && document["kind"] == KUBERNETES_CA_KIND
+        };
         let is_main = |document: &&Value| document.is_object() && document["kind"].is_null();
         let separate = documents.iter().find(is_separate);
         Self::in_document(separate.or_else(|| documents.iter().find(is_main))?, ca)
     }
 
     fn in_document(document: &Value, ca: ClusterCa) -> Option<Self> {
-        let mut certificates: Vec<String> = if document["kind"] == DOCUMENT {
+        let mut certificates: Vec<String> = if document["kind"] == KUBERNETES_CA_KIND {
             std::iter::once(&document["issuingCA"]["cert"])
-                .chain(list(&document["acceptedCAs"]))
+                .chain(items(&document["acceptedCAs"]))
                 .filter_map(|pem| pem.as_str().map(str::to_owned))
                 .collect()
         } else {
             let fields = &document[section(ca)];
             std::iter::once(&fields["ca"])
-                .chain(list(&fields["acceptedCAs"]))
+                .chain(items(&fields["acceptedCAs"]))
                 .filter_map(|authority| decoded(&authority["crt"]))
                 .collect()
         };
@@ -79,7 +80,7 @@ impl Config {
     pub fn has_split_format(&self) -> bool {
         self.documents()
             .iter()
-            .any(|document| document.kind() == DOCUMENT)
+            .any(|document| document.kind() == KUBERNETES_CA_KIND)
     }
 
     /// Returns the CA certificates of an API, or `None` if the configuration has none.
@@ -98,7 +99,7 @@ impl Config {
             return;
         };
         let mut accepted: Vec<Value> = Vec::new();
-        let fields = if document.kind() == DOCUMENT {
+        let fields = if document.kind() == KUBERNETES_CA_KIND {
             let fields = &mut document.value;
             if fields["issuingCA"].is_object() {
                 fields["issuingCA"] = json!({"cert": trust.issuing, "key": key});
@@ -143,7 +144,7 @@ impl Config {
         if source.kind() != target.kind() {
             return;
         }
-        let (source, target) = if source.kind() == DOCUMENT {
+        let (source, target) = if source.kind() == KUBERNETES_CA_KIND {
             (&source.value, &mut target.value)
         } else {
             (&source.value[section(ca)], &mut target.value[section(ca)])
@@ -167,7 +168,7 @@ impl Config {
                 .position(|document| document.kind() == kind)
         };
         match ca {
-            ClusterCa::Kubernetes => find(DOCUMENT).or_else(|| find(MAIN)),
+            ClusterCa::Kubernetes => find(KUBERNETES_CA_KIND).or_else(|| find(MAIN)),
             ClusterCa::Talos => find(MAIN),
         }
     }
@@ -181,7 +182,7 @@ fn section(ca: ClusterCa) -> &'static str {
     }
 }
 
-fn list(value: &Value) -> impl Iterator<Item = &Value> {
+fn items(value: &Value) -> impl Iterator<Item = &Value> {
     value.as_array().into_iter().flatten()
 }
 

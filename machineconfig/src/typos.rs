@@ -41,10 +41,10 @@ impl Typos {
     pub fn of(text: &str) -> Self {
         // A typo needs a flow map or an unusual space. Most texts have neither, and checking for
         // them is much faster than parsing.
-        if !text.contains(|letter| letter == '{' || is_odd_space(letter)) {
+        if !text.contains(|letter| letter == '{' || is_non_ascii_space(letter)) {
             return Self::default();
         }
-        Self(find(text).unwrap_or_default())
+        Self(find_typos(text).unwrap_or_default())
     }
 
     /// Returns an error for the first typo. The error names the line, but quotes nothing from the
@@ -122,7 +122,7 @@ impl Typo {
 }
 
 /// Returns the typos in a text, or `None` if the text is not valid YAML.
-fn find(text: &str) -> Option<Vec<Typo>> {
+fn find_typos(text: &str) -> Option<Vec<Typo>> {
     let mut found = Vec::new();
     let mut open: Vec<OpenCollection> = Vec::new();
     for next in yaml::events(text) {
@@ -149,7 +149,7 @@ fn find(text: &str) -> Option<Vec<Typo>> {
                 scalar = value;
                 // The parser reports a value that was left out as "~".
                 is_omitted = is_plain && scalar == "~" && span.slice(text) != Some("~");
-                if is_plain && scalar.contains(is_odd_space) {
+                if is_plain && scalar.contains(is_non_ascii_space) {
                     found.push(Typo {
                         cause: Cause::NoBreakSpace,
                         line,
@@ -178,7 +178,7 @@ fn find(text: &str) -> Option<Vec<Typo>> {
 }
 
 /// Whether a character looks like a space, but YAML does not treat it as white space.
-fn is_odd_space(letter: char) -> bool {
+fn is_non_ascii_space(letter: char) -> bool {
     letter.is_whitespace() && !letter.is_ascii()
 }
 

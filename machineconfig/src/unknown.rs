@@ -17,10 +17,10 @@ use std::fmt;
 
 impl Allowed {
     /// Returns a copy that also allows the unknown settings that a document already has.
-    pub(crate) fn beside(&self, document: &Document) -> Self {
+    pub(crate) fn with_unknown_settings_of(&self, document: &Document) -> Self {
         let mut allowed = self.clone();
-        visit(document, &mut |path, since, _| {
-            if since.is_none() {
+        visit(document, &mut |path, introduced_in, _| {
+            if introduced_in.is_none() {
                 allowed.add(&path);
             }
         });
@@ -56,8 +56,8 @@ impl Config {
     pub fn unknown_settings(&self) -> Vec<UnknownSetting<'_>> {
         let mut found = Vec::new();
         for document in &self.documents {
-            visit(document, &mut |path, since, value| {
-                if since.is_none() {
+            visit(document, &mut |path, introduced_in, value| {
+                if introduced_in.is_none() {
                     found.push(UnknownSetting { path, value });
                 }
             });
@@ -70,8 +70,8 @@ impl Config {
     pub fn newer_settings(&self) -> Vec<(usize, String)> {
         let mut found = Vec::new();
         for document in &self.documents {
-            visit(document, &mut |path, since, _| {
-                found.extend(since.map(|minor| (minor, path)));
+            visit(document, &mut |path, introduced_in, _| {
+                found.extend(introduced_in.map(|minor| (minor, path)));
             });
         }
         found
@@ -88,11 +88,11 @@ impl Config {
             let new = self.documents.iter_mut().find(|new| new.id == old.id);
             match (old.kind_entry(), new) {
                 (Some(kind), Some(new)) => {
-                    let mut keeper = Keeper {
+                    let mut copier = UnknownFieldCopier {
                         kind: old.kind(),
                         path: Vec::new(),
                     };
-                    keeper.keep(&kind.ty, &old.value, &mut new.value);
+                    copier.copy_unknown(&kind.ty, &old.value, &mut new.value);
                 }
                 (None, None) => self.documents.push(old.clone()),
                 (Some(_), None) | (None, Some(_)) => {}
@@ -161,25 +161,25 @@ fn visit_value<'a>(
 }
 
 /// Copies the unknown fields from the old version of a document into the new version.
-struct Keeper<'a> {
+struct UnknownFieldCopier<'a> {
     kind: &'a str,
     path: Vec<&'a str>,
 }
 
-impl<'a> Keeper<'a> {
-    fn keep(&mut self, ty: &'static Type, old: &'a Value, new: &mut Value) {
+impl<'a> UnknownFieldCopier<'a> {
+    fn copy_unknown(&mut self, ty: &'static Type, old: &'a Value, new: &mut Value) {
         if *old == *new {
             return;
         }
         match (old, new) {
-            (Value::Object(old), Value::Object(new)) => self.keep_in_fields(ty, old, new),
-            (Value::Array(old), Value::Array(new)) => self.keep_in_items(ty, old, new),
+            (Value::Object(old), Value::Object(new)) => self.copy_in_fields(ty, old, new),
+            (Value::Array(old), Value::Array(new)) => self.copy_in_items(ty, old, new),
             // A scalar has no fields.
             _ => {}
         }
     }
 
-    fn keep_in_fields(
+    fn copy_in_fields(
         &mut self,
         ty: &'static Type,
         old: &'a Map<String, Value>,
@@ -188,10 +188,10 @@ impl<'a> Keeper<'a> {
         for (key, value) in old {
             self.path.push(key);
             match (ty.field(key), new.get_mut(key)) {
-                (Some(inner), Some(new)) => self.keep(inner, value, new),
+                (Some(inner), Some(new)) => self.copy_unknown(inner, value, new),
                 (Some(inner), None) if ty.is_struct() && inner.is_struct() => {
                     let mut parent = Value::Object(Map::new());
-                    self.keep(inner, value, &mut parent);
+                    self.copy_unknown(inner, value, &mut parent);
                     if parent.as_object().is_some_and(|kept| !kept.is_empty()) {
                         new.insert(key.clone(), parent);
                     }
@@ -208,7 +208,7 @@ impl<'a> Keeper<'a> {
     /// Copies the unknown fields of each old list item into the matching new item. Two items match
     /// if all their known fields are equal. Failing that, they match by their merge key or their
     /// name.
-    fn keep_in_items(&mut self, list: &'static Type, old: &'a [Value], new: &mut [Value]) {
+    fn copy_in_items(&mut self, list: &'static Type, old: &'a [Value], new: &mut [Value]) {
         let ty = list.item();
         let keys: Vec<&str> = match list {
             Type::Keyed(name) => schema::keyed(name).map_or_else(Vec::new, |keyed| {
@@ -218,7 +218,7 @@ impl<'a> Keeper<'a> {
         };
         // The known fields of each new item. Most lists never need them, so compute them lazily.
         let mut known: Option<Vec<Value>> = None;
-        let mut taken: HashSet<usize> = HashSet::new();
+        let mut matched: HashSet<usize> = HashSet::new();
         for old_item in old.iter().filter(|old_item| has_unknown(ty, old_item)) {
             let known =
                 known.get_or_insert_with(|| new.iter().map(|new| known_part(ty, new)).collect());
@@ -231,7 +231,7 @@ impl<'a> Keeper<'a> {
                 known
                     .iter()
                     .enumerate()
-                    .filter(|(index, _)| !taken.contains(index))
+                    .filter(|(index, _)| !matched.contains(index))
             };
             let matching = unmatched()
                 .find(|(_, other)| **other == wanted)
@@ -239,8 +239,8 @@ impl<'a> Keeper<'a> {
             if let Some((index, _)) = matching
                 && let Some(new_item) = new.get_mut(index)
             {
-                taken.insert(index);
-                self.keep(ty, old_item, new_item);
+                matched.insert(index);
+                self.copy_unknown(ty, old_item, new_item);
             }
         }
     }
@@ -254,7 +254,7 @@ fn has_unknown(ty: &'static Type, value: &Value) -> bool {
 }
 
 /// Whether a configuration has any unknown setting.
-pub(crate) fn is_in(config: &Config) -> bool {
+pub(crate) fn has_unknown_settings(config: &Config) -> bool {
     config.documents.iter().any(|document| {
         let kind = document.kind_entry();
         kind.is_none_or(|kind| has_unknown(&kind.ty, &document.value))

@@ -16,7 +16,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 /// Depth of the sections of the main document, such as `machine.kubelet`.
-const SECTION: usize = 2;
+const SECTION_DEPTH: usize = 2;
 
 /// One change to a configuration: a value or a document is deleted, set, or deleted and then set.
 /// `Debug` and `Display` show only the path, because the value may be secret.
@@ -47,14 +47,14 @@ pub fn derive(base: &Config, target: &Config) -> Vec<Setting> {
         let Some(kind) = id.kind_entry() else {
             continue;
         };
-        let mut walk = Walk {
+        let mut comparison = DocumentComparison {
             document: id,
             path: Vec::new(),
             found: &mut found,
         };
         let old = known_settings(base, id);
         let new = known_settings(target, id);
-        walk.compare(&kind.ty, false, old.as_ref(), new.as_ref());
+        comparison.compare(&kind.ty, false, old.as_ref(), new.as_ref());
     }
     found
 }
@@ -67,10 +67,10 @@ pub fn patch_text<'a>(settings: impl IntoIterator<Item = &'a Setting>) -> String
     let deletion = || json!({"$patch": "delete"});
     for setting in settings {
         if setting.deletes && setting.value.is_some() {
-            setting.put(&mut early_deletions, deletion());
+            setting.write_into(&mut early_deletions, deletion());
         }
         let value = setting.value.clone();
-        setting.put(&mut documents, value.unwrap_or_else(deletion));
+        setting.write_into(&mut documents, value.unwrap_or_else(deletion));
     }
     let mut text = String::new();
     for (id, document) in early_deletions.iter().chain(&documents) {
@@ -150,7 +150,7 @@ impl Setting {
         let nest = |value, name: &String| json!({name: value});
         let mut document = self.path.iter().rev().fold(self.value.clone()?, nest);
         secret::remove_plain_arguments(self.kind(), &mut document);
-        secret::find(&document, None)
+        secret::find_secrecy(&document, None)
     }
 
     /// Returns why [`Self::looks_secret`] is true.
@@ -162,7 +162,7 @@ impl Setting {
 
     /// Puts `value` at this setting's path in the documents of a patch. Adds the setting's document
     /// if the patch lacks it.
-    fn put<'a>(&'a self, documents: &mut Vec<(&'a Id, Value)>, value: Value) {
+    fn write_into<'a>(&'a self, documents: &mut Vec<(&'a Id, Value)>, value: Value) {
         let id = &self.document;
         if documents.iter().all(|(other, _)| *other != id) {
             let mut fields = Map::new();
@@ -208,21 +208,21 @@ impl fmt::Debug for Setting {
 }
 
 /// Compares the old and the new version of one document, and collects the settings that differ.
-struct Walk<'a> {
+struct DocumentComparison<'a> {
     document: &'a Id,
     path: Vec<String>,
     found: &'a mut Vec<Setting>,
 }
 
-impl Walk<'_> {
+impl DocumentComparison<'_> {
     /// Adds the settings that turn `old` into `new` at the current path. `replaces` is true if a
     /// patch replaces the value there, instead of merging into it.
     fn compare(&mut self, ty: &Type, replaces: bool, old: Option<&Value>, new: Option<&Value>) {
         if old == new {
             return;
         }
-        if replaces || !self.has_parts(ty, old, new) {
-            let Change { deletes, value } = change(ty, replaces, old, new);
+        if replaces || !self.splits_into_fields(ty, old, new) {
+            let Change { deletes, value } = change_between(ty, replaces, old, new);
             self.found.push(Setting {
                 document: self.document.clone(),
                 path: self.path.clone(),
@@ -235,7 +235,7 @@ impl Walk<'_> {
             .into_iter()
             .filter_map(|value| value?.as_object());
         for name in fields.flat_map(Map::keys).collect::<BTreeSet<_>>() {
-            let (ty, replaces) = match pointee(ty) {
+            let (ty, replaces) = match without_pointer(ty) {
                 Type::Struct(of) => schema::fields(of)
                     .get(name)
                     .map_or((&Type::Any, false), |field| (&field.ty, field.replace)),
@@ -252,14 +252,14 @@ impl Walk<'_> {
 
     /// Whether each field of a value becomes a separate setting. The fields of a new struct stay
     /// together, because the struct may be invalid if one of them is missing.
-    fn has_parts(&self, ty: &Type, old: Option<&Value>, new: Option<&Value>) -> bool {
-        let is_section = self.document.is_main() && self.path.len() <= SECTION;
+    fn splits_into_fields(&self, ty: &Type, old: Option<&Value>, new: Option<&Value>) -> bool {
+        let is_section = self.document.is_main() && self.path.len() <= SECTION_DEPTH;
         let is_filled = new
             .and_then(Value::as_object)
             .is_some_and(|fields| !fields.is_empty());
-        match (ty, pointee(ty)) {
+        match (ty, without_pointer(ty)) {
             (Type::Map(_) | Type::Args | Type::Object, _) => true,
-            (_, inner @ Type::Struct(_)) if !is_lost_in_merges(inner) => match old {
+            (_, inner @ Type::Struct(_)) if !must_be_repeated_in_patch(inner) => match old {
                 Some(old) => old.is_object() && new.is_some_and(Value::is_object),
                 None => is_section && is_filled,
             },
@@ -280,17 +280,17 @@ struct Change {
 ///
 /// The first choice is to append the new items to a list, and the second is to merge the whole new
 /// value. If neither merge results in `new`, the old value must be deleted first.
-fn change(ty: &Type, replaces: bool, old: Option<&Value>, new: Option<&Value>) -> Change {
+fn change_between(ty: &Type, replaces: bool, old: Option<&Value>, new: Option<&Value>) -> Change {
     let (Some(old), Some(new)) = (old, new) else {
         return Change {
             deletes: new.is_none(),
             value: new.cloned(),
         };
     };
-    let appended = old
-        .as_array()
-        .zip(new.as_array())
-        .and_then(|(old, new)| new.strip_prefix(old.as_slice()));
+    let appended = match (old, new) {
+        (Value::Array(old), Value::Array(new)) => new.strip_prefix(old.as_slice()),
+        _ => None,
+    };
     let mut candidates = appended.map(Value::from).into_iter().chain([new.clone()]);
     let mergeable = candidates.find(|value| {
         let merged = merge(ty, Some(old.clone()), Some(value.clone()), replaces, "");
@@ -302,7 +302,7 @@ fn change(ty: &Type, replaces: bool, old: Option<&Value>, new: Option<&Value>) -
     }
 }
 
-fn pointee(ty: &Type) -> &Type {
+fn without_pointer(ty: &Type) -> &Type {
     match ty {
         Type::Pointer(inner) => inner,
         other => other,
@@ -311,7 +311,7 @@ fn pointee(ty: &Type) -> &Type {
 
 /// Whether a value of this type, or one of its fields, cannot be omitted from a patch of its
 /// parent. Talos would reset the value, or reject the patch.
-fn is_lost_in_merges(ty: &Type) -> bool {
+fn must_be_repeated_in_patch(ty: &Type) -> bool {
     match ty {
         Type::Bool
         | Type::Leaf(
@@ -319,7 +319,7 @@ fn is_lost_in_merges(ty: &Type) -> bool {
         ) => true,
         Type::Struct(name) => schema::fields(name)
             .values()
-            .any(|field| is_lost_in_merges(&field.ty)),
+            .any(|field| must_be_repeated_in_patch(&field.ty)),
         _ => false,
     }
 }

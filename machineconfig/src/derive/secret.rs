@@ -26,7 +26,7 @@ impl fmt::Display for Secrecy {
 
 /// Words that mark a field or an argument as secret if its name contains them. They are in lower
 /// case and without punctuation.
-const WORDS: [&str; 14] = [
+const SECRET_WORDS: [&str; 14] = [
     "accesskey",
     "apikey",
     "authkey",
@@ -44,7 +44,7 @@ const WORDS: [&str; 14] = [
 ];
 
 /// Fields that are secret, or that contain free text.
-const FIELDS: [&str; 15] = [
+const SECRET_FIELDS: [&str; 15] = [
     "apiUrl",
     "args",
     "auth",
@@ -64,12 +64,12 @@ const FIELDS: [&str; 15] = [
 
 /// Whether every text below a field with this name may be secret.
 fn is_secret_field(name: &str) -> bool {
-    FIELDS.contains(&name) || has_secret_word(name)
+    SECRET_FIELDS.contains(&name) || has_secret_word(name)
 }
 
 /// Whether a preview hides the values below a field, even from their author. Unlike
 /// [`is_secret_field`], this also matches short and misspelled names, such as `pw`.
-pub(crate) fn is_credential(name: &str) -> bool {
+pub(crate) fn is_hidden_in_preview(name: &str) -> bool {
     is_secret_field(name) || names_credential(name)
 }
 
@@ -134,14 +134,16 @@ fn has_url_with_path(text: &str) -> bool {
 
 /// Returns why a value may be secret, or `None` if nothing in it is. `field` is the name of the
 /// outermost secret field that contains the value.
-pub(super) fn find(value: &Value, field: Option<&str>) -> Option<Secrecy> {
+pub(super) fn find_secrecy(value: &Value, field: Option<&str>) -> Option<Secrecy> {
     match (value, field) {
         (Value::String(_) | Value::Number(_), Some(name)) => Some(Secrecy::Field(name.to_owned())),
         (Value::String(text), None) => looks_like_credential(text).then_some(Secrecy::Text),
-        (Value::Array(elements), _) => elements.iter().find_map(|element| find(element, field)),
-        (Value::Object(fields), _) => fields
+        (Value::Array(elements), _) => elements
             .iter()
-            .find_map(|(name, inner)| find(inner, field.or(is_secret_field(name).then_some(name)))),
+            .find_map(|element| find_secrecy(element, field)),
+        (Value::Object(fields), _) => fields.iter().find_map(|(name, inner)| {
+            find_secrecy(inner, field.or(is_secret_field(name).then_some(name)))
+        }),
         (Value::Number(_), None) | (Value::Null | Value::Bool(_), _) => None,
     }
 }
@@ -161,26 +163,26 @@ pub(super) fn remove_plain_arguments(kind: &str, document: &mut Value) {
         .flatten()
         .filter_map(|profile| profile.get_mut("pluginConfig")?.as_array_mut());
     for plugin in plugins.flatten().filter_map(Value::as_object_mut) {
-        plugin.retain(|name, value| !(name == "args" && value.is_object() && is_plain(value)));
+        plugin.retain(|name, value| !(name == "args" && value.is_object() && is_harmless(value)));
     }
 }
 
 /// Whether no key and no string in a value suggests a credential. Fields that refer to label keys,
 /// such as `topologyKey`, are harmless although their names end in "key".
-fn is_plain(value: &Value) -> bool {
+fn is_harmless(value: &Value) -> bool {
     match value {
-        Value::String(text) => is_plain_text(text),
-        Value::Array(items) => items.iter().all(is_plain),
+        Value::String(text) => is_harmless_text(text),
+        Value::Array(items) => items.iter().all(is_harmless),
         Value::Object(fields) => fields.iter().all(|(name, inner)| {
             let is_label = ["matchLabelKeys", "topologyKey"].contains(&name.as_str())
                 || (name == "key" && fields.contains_key("operator"));
-            (is_label || !is_credential(name)) && is_plain(inner)
+            (is_label || !is_hidden_in_preview(name)) && is_harmless(inner)
         }),
         Value::Null | Value::Bool(_) | Value::Number(_) => true,
     }
 }
 
-fn is_plain_text(text: &str) -> bool {
+fn is_harmless_text(text: &str) -> bool {
     let mut words = text.split(|letter: char| !letter.is_alphanumeric());
     !text.lines().any(is_private) && !words.any(names_credential)
 }
@@ -193,13 +195,14 @@ pub(super) fn remove_plain_files(value: &mut Value) {
         .as_str()
         .or(value["name"].as_str())
         .unwrap_or_default();
-    let is_known = name.ends_with("nfsmount.conf")
+    let configures_nfs_or_containerd = name.ends_with("nfsmount.conf")
         || name.starts_with("/etc/cri/conf.d/")
         || value["kind"] == "CRICustomizationConfig";
-    if is_known && let Some(fields) = value.as_object_mut() {
+    if configures_nfs_or_containerd && let Some(fields) = value.as_object_mut() {
         fields.retain(|field, text| {
-            !(["content", "contents"].contains(&field.as_str())
-                && text.as_str().is_some_and(is_plain_text))
+            let is_harmless_content = ["content", "contents"].contains(&field.as_str())
+                && text.as_str().is_some_and(is_harmless_text);
+            !is_harmless_content
         });
     }
     value
@@ -222,5 +225,5 @@ fn looks_like_credential(text: &str) -> bool {
 fn has_secret_word(text: &str) -> bool {
     let mut letters = text.to_ascii_lowercase();
     letters.retain(|letter| letter.is_ascii_alphanumeric());
-    WORDS.iter().any(|word| letters.contains(word))
+    SECRET_WORDS.iter().any(|word| letters.contains(word))
 }

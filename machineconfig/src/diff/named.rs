@@ -8,7 +8,13 @@ use std::collections::HashSet;
 impl Comparison<'_> {
     /// Compares two lists whose items are identified by the value of `field`. Removed items are
     /// reported first.
-    pub(super) fn named_items(&mut self, old: &[Value], new: &[Value], field: &str, place: &Place) {
+    pub(super) fn compare_named_lists(
+        &mut self,
+        old: &[Value],
+        new: &[Value],
+        field: &str,
+        place: &Place,
+    ) {
         let new_names: HashSet<Option<&str>> =
             new.iter().map(|entry| entry[field].as_str()).collect();
         let positions_in_new = lists::positions(new, old, field);
@@ -17,7 +23,7 @@ impl Comparison<'_> {
                 continue;
             }
             let start = self.found.len();
-            self.named_item(Some(entry), None, field, place.item(index));
+            self.compare_named_item(Some(entry), None, field, place.item(index));
             if new_names.contains(&entry[field].as_str()) {
                 for detail in self.found.iter_mut().skip(start) {
                     detail.note = Some(format!(
@@ -29,15 +35,23 @@ impl Comparison<'_> {
         let positions_in_old = lists::positions(old, new, field);
         for (index, (entry, position)) in new.iter().zip(positions_in_old).enumerate() {
             let before = position.and_then(|position| old.get(position));
-            self.named_item(before, Some(entry), field, place.item(index));
+            self.compare_named_item(before, Some(entry), field, place.item(index));
         }
     }
 
-    fn named_item(&mut self, old: Option<&Value>, new: Option<&Value>, field: &str, place: Place) {
+    /// Compares two versions of one item. `old` is `None` for an added item, and `new` is `None`
+    /// for a removed item.
+    fn compare_named_item(
+        &mut self,
+        old: Option<&Value>,
+        new: Option<&Value>,
+        field: &str,
+        place: Place,
+    ) {
         // Only a changed item needs its name in a note. For an added or removed item, the name is
         // already one of the differences.
         let mut notes = Vec::new();
-        if let Some((old, new)) = old.zip(new) {
+        if let (Some(old), Some(new)) = (old, new) {
             notes.extend(self.shown(&new[field], &place.field(field)));
             if differs_only_in_space(old, new) {
                 notes.push("only white space differs".to_owned());

@@ -46,7 +46,7 @@ impl Operations {
             return Err(Error::JsonPatchOnDocuments { documents });
         };
         // An earlier patch may have set unknown fields.
-        let allowed = self.allowed.beside(&document);
+        let allowed = self.allowed.with_unknown_settings_of(&document);
         let mut value = document.value;
         let mut written = (0, 0);
         for (operation, number) in self.all.iter().zip(1..) {

@@ -1,7 +1,11 @@
-//! Converts values between the old fields of the main document and the separate documents, and
-//! fills in the defaults that each form implies.
+//! Converts settings between the main document (`v1alpha1`) and the separate documents, such as
+//! `KubeNetworkConfig`, that can replace its fields.
+//!
+//! Conversions go through the *canonical value* of a group of settings: the settings as the
+//! separate document would have them, with all defaults filled in. The `complete_*` functions fill
+//! in these defaults, so that equal settings have the same canonical value in both places.
 
-use super::{Place, settings};
+use super::{Place, document_settings};
 use crate::config::Config;
 use crate::trust::{decoded, encoded, is_same_pem};
 use serde_json::{Value, json};
@@ -11,7 +15,7 @@ pub(super) const FLANNEL: &str = "KubeFlannelCNIConfig";
 /// The type of a field's value, which decides how it is converted. The main document has PEM in
 /// base64, and separate documents have PEM as text.
 #[derive(Clone, Copy)]
-pub(super) enum Form {
+pub(super) enum ValueType {
     /// A value that is the same in both places.
     Plain,
     /// A certificate, and on control planes its key.
@@ -22,9 +26,9 @@ pub(super) enum Form {
     Key,
 }
 
-impl Form {
+impl ValueType {
     /// Converts a value of the main document for a separate document.
-    pub fn for_document(self, value: &Value) -> Value {
+    pub fn for_separate_document(self, value: &Value) -> Value {
         match self {
             Self::Plain => value.clone(),
             Self::Authority => decode_and_rename(value, &[("crt", "cert"), ("key", "key")]),
@@ -34,7 +38,7 @@ impl Form {
     }
 
     /// Converts a value of a separate document for the main document.
-    pub fn for_fields(self, value: &Value) -> Value {
+    pub fn for_main_document(self, value: &Value) -> Value {
         let pem = |text: &Value| encoded(text.as_str().unwrap_or_default());
         match self {
             Self::Plain => value.clone(),
@@ -59,101 +63,104 @@ fn decode_and_rename(value: &Value, names: &[(&str, &str)]) -> Value {
     fields.into()
 }
 
-/// Normalizes the meaning of a CA. The document of a worker has no `issuingCA`, so the first
+/// Completes the canonical value of a CA. The document of a worker has no `issuingCA`, so the first
 /// accepted CA takes that role. The issuing CA is removed from `acceptedCAs`, because it is always
 /// accepted.
-pub(super) fn complete_authority(meaning: &mut Value) {
-    let mut accepted: Vec<Value> = items(&meaning["acceptedCAs"]).cloned().collect();
-    if meaning["issuingCA"].is_null() {
-        meaning["issuingCA"] = json!({"cert": accepted.first()});
+pub(super) fn complete_authority(canonical: &mut Value) {
+    let mut accepted: Vec<Value> = items(&canonical["acceptedCAs"]).cloned().collect();
+    if canonical["issuingCA"].is_null() {
+        canonical["issuingCA"] = json!({"cert": accepted.first()});
     }
-    let issuing = meaning["issuingCA"]["cert"].as_str().unwrap_or_default();
+    let issuing = canonical["issuingCA"]["cert"].as_str().unwrap_or_default();
     accepted.retain(|other| {
-        !other
-            .as_str()
-            .is_some_and(|other| is_same_pem(other, issuing))
+        let is_issuing = other.as_str().is_some_and(|pem| is_same_pem(pem, issuing));
+        !is_issuing
     });
-    meaning["acceptedCAs"] = accepted.into();
-    *meaning = without_empty(meaning.take());
+    canonical["acceptedCAs"] = accepted.into();
+    *canonical = without_empty(canonical.take());
 }
 
 /// Returns the document for a CA. Without a key, as on a worker, the issuing CA is written as the
 /// first accepted CA.
-pub(super) fn authority_document(meaning: &Value) -> Value {
-    let issuing = &meaning["issuingCA"];
+pub(super) fn authority_document(canonical: &Value) -> Value {
+    let issuing = &canonical["issuingCA"];
     if !issuing["key"].is_null() {
-        return meaning.clone();
+        return canonical.clone();
     }
-    let all = std::iter::once(&issuing["cert"]).chain(items(&meaning["acceptedCAs"]));
+    let all = std::iter::once(&issuing["cert"]).chain(items(&canonical["acceptedCAs"]));
     json!({"acceptedCAs": all.collect::<Vec<_>>()})
 }
 
-/// Normalizes the meaning of the service account settings. The issuer defaults to the endpoint, as
-/// it does in the main document. An audience that equals the issuer is the default, and is removed.
-pub(crate) fn complete_accounts(meaning: &mut Value, endpoint: Option<&str>) {
-    if meaning["issuer"]["issuerURL"].is_null() {
-        meaning["issuer"]["issuerURL"] = endpoint.into();
+/// Completes the canonical value of the service account settings. The issuer defaults to the
+/// endpoint, as it does in the main document. An audience that equals the issuer is the default,
+/// and is removed.
+pub(crate) fn complete_accounts(canonical: &mut Value, endpoint: Option<&str>) {
+    if canonical["issuer"]["issuerURL"].is_null() {
+        canonical["issuer"]["issuerURL"] = endpoint.into();
     }
-    if meaning["accepted"]["audiences"] == json!([meaning["issuer"]["issuerURL"]]) {
-        meaning["accepted"]["audiences"].take();
+    if canonical["accepted"]["audiences"] == json!([canonical["issuer"]["issuerURL"]]) {
+        canonical["accepted"]["audiences"].take();
     }
-    *meaning = without_empty(meaning.take());
+    *canonical = without_empty(canonical.take());
 }
 
-pub(super) fn add_default_networks(meaning: &mut Value) {
+/// Fills in Talos's defaults for the DNS domain, the pod network and the service network.
+pub(super) fn add_default_networks(canonical: &mut Value) {
     for (field, default) in [
         ("dnsDomain", json!("cluster.local")),
         ("podSubnets", json!(["10.244.0.0/16"])),
         ("serviceSubnets", json!(["10.96.0.0/12"])),
     ] {
-        if is_empty(&meaning[field]) {
-            meaning[field] = default;
+        if is_empty(&canonical[field]) {
+            canonical[field] = default;
         }
     }
 }
 
-/// Adds the default networks and the CNI to the meaning of the network settings.
+/// Completes the canonical value of the network settings with the default networks and the CNI.
 ///
 /// With `cluster.network`, Talos installs Flannel unless that field names another CNI. With a
 /// `KubeNetworkConfig`, Talos installs Flannel only if there is also a document for Flannel.
-pub(super) fn complete_network(meaning: &mut Value, config: &Config, place: Place) {
-    add_default_networks(meaning);
+pub(super) fn complete_network(canonical: &mut Value, config: &Config, place: Place) {
+    add_default_networks(canonical);
     let flannel = config
         .documents
         .iter()
         .find(|document| document.kind() == FLANNEL);
-    meaning["cni"] = match (place, flannel.map(settings)) {
-        (Place::Fields, None) if meaning["cni"].is_null() => default_cni(),
-        (Place::Fields, None) => meaning["cni"].take(),
+    canonical["cni"] = match (place, flannel.map(document_settings)) {
+        (Place::Fields, None) if canonical["cni"].is_null() => default_cni(),
+        (Place::Fields, None) => canonical["cni"].take(),
         (Place::Document, None) if config.is_worker() => Value::Null,
         (Place::Document, None) => json!({"name": "none"}),
         (Place::Document, Some(flannel)) if flannel == default_flannel() => default_cni(),
-        // Only a document can express these settings of Flannel. Keeping them in the meaning
-        // prevents a move that would lose them.
+        // Only a separate document can express these settings of Flannel. They become part of the
+        // canonical value, so that a move that would lose them is refused.
         (Place::Fields | Place::Document, Some(flannel)) => {
-            json!({"field": meaning["cni"], FLANNEL: flannel})
+            json!({"field": canonical["cni"], FLANNEL: flannel})
         }
     };
 }
 
 /// Returns the value for `cluster.network`. Settings that exist only in the separate documents are
 /// left out.
-pub(super) fn network_fields(meaning: &Value) -> Value {
+pub(super) fn network_fields(canonical: &Value) -> Value {
     let mut fields = json!({});
     for field in ["dnsDomain", "podSubnets", "serviceSubnets"] {
-        fields[field] = meaning[field].clone();
+        fields[field] = canonical[field].clone();
     }
-    if meaning["cni"]["name"].is_string() && meaning["cni"] != default_cni() {
-        fields["cni"] = meaning["cni"].clone();
+    if canonical["cni"]["name"].is_string() && canonical["cni"] != default_cni() {
+        fields["cni"] = canonical["cni"].clone();
     }
     fields
 }
 
 /// Returns the body of the `KubeNetworkConfig`, followed by the body of Flannel's document if a
 /// control plane uses the default CNI.
-pub(super) fn network_documents(meaning: &Value, config: &Config) -> Vec<Value> {
-    let mut network = meaning.clone();
-    let has_flannel = network["cni"].take() == default_cni() && !config.is_worker();
+pub(super) fn network_documents(canonical: &Value, config: &Config) -> Vec<Value> {
+    let mut network = canonical.clone();
+    // A `KubeNetworkConfig` has no field for the CNI.
+    let cni = network["cni"].take();
+    let has_flannel = cni == default_cni() && !config.is_worker();
     let mut documents = vec![without_empty(network)];
     documents.extend(has_flannel.then(default_flannel));
     documents
@@ -179,15 +186,15 @@ pub(super) fn without_empty(mut value: Value) -> Value {
 }
 
 /// Returns a copy without white space in PEM texts, so that line breaks do not affect a comparison.
-pub(super) fn comparable(value: &Value) -> Value {
+pub(super) fn without_pem_whitespace(value: &Value) -> Value {
     match value {
         Value::String(text) if text.contains("-----BEGIN ") => {
             text.split_ascii_whitespace().collect::<String>().into()
         }
-        Value::Array(items) => items.iter().map(comparable).collect(),
+        Value::Array(items) => items.iter().map(without_pem_whitespace).collect(),
         Value::Object(fields) => fields
             .iter()
-            .map(|(name, field)| (name.clone(), comparable(field)))
+            .map(|(name, field)| (name.clone(), without_pem_whitespace(field)))
             .collect(),
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => value.clone(),
     }

@@ -11,8 +11,9 @@ use ipnet::IpNet;
 use serde_json::Value;
 use std::net::IpAddr;
 
-const ADDRESSES: &str = "addresses must be IP addresses with a prefix length, such as 10.5.0.7/24";
-const GATEWAY: &str = "routes: gateway must be an IP address such as 10.5.0.1, or be left out";
+const BAD_ADDRESSES: &str =
+    "addresses must be IP addresses with a prefix length, such as 10.5.0.7/24";
+const BAD_GATEWAY: &str = "routes: gateway must be an IP address such as 10.5.0.1, or be left out";
 
 pub(super) fn check(document: &Document, is_worker: bool, found: &mut Vec<Finding>) {
     let mut report = |place: &str, problems: &[&str]| {
@@ -42,12 +43,12 @@ fn document_problems(link: &Value) -> Vec<&'static str> {
     let mut addresses = items(&link["addresses"])
         .iter()
         .map(|entry| &entry["address"]);
-    if addresses.any(|value| text(value).is_none() || is_unspecified(value)) {
-        problems.push(ADDRESSES);
+    if addresses.any(|value| non_empty_text(value).is_none() || is_unspecified(value)) {
+        problems.push(BAD_ADDRESSES);
     }
     let routes = items(&link["routes"]);
     if routes.iter().any(|route| is_unspecified(&route["gateway"])) {
-        problems.push(GATEWAY);
+        problems.push(BAD_GATEWAY);
     }
     if routes
         .iter()
@@ -66,27 +67,30 @@ fn interface_problems(link: &Value, is_worker: bool) -> Vec<&'static str> {
     let mut addresses = items(&link["addresses"])
         .iter()
         .map(|entry| entry.as_str().unwrap_or_default())
-        .chain(text(&link["cidr"]));
+        .chain(non_empty_text(&link["cidr"]));
     if addresses.any(|written| address(written).is_none()) {
-        problems.push(ADDRESSES);
+        problems.push(BAD_ADDRESSES);
     }
     let routes = items(&link["routes"]);
-    let mut gateways = routes.iter().filter_map(|route| text(&route["gateway"]));
+    let mut gateways = routes
+        .iter()
+        .filter_map(|route| non_empty_text(&route["gateway"]));
     if gateways.any(|gateway| !is_ip(gateway)) {
-        problems.push(GATEWAY);
+        problems.push(BAD_GATEWAY);
     }
-    let mut networks = routes.iter().filter_map(|route| text(&route["network"]));
+    let mut networks = routes
+        .iter()
+        .filter_map(|route| non_empty_text(&route["network"]));
     if networks.any(|network| network.parse::<IpNet>().is_err()) {
         problems.push("routes: network must be a network such as 10.6.0.0/16");
     }
-    if routes
-        .iter()
-        .any(|route| text(&route["network"]).is_none() && text(&route["gateway"]).is_none())
-    {
+    if routes.iter().any(|route| {
+        non_empty_text(&route["network"]).is_none() && non_empty_text(&route["gateway"]).is_none()
+    }) {
         problems.push("routes: a route requires network, gateway or both");
     }
     let has_vip = link["vip"].is_object();
-    if has_vip && !text(&link["vip"]["ip"]).is_some_and(is_ip) {
+    if has_vip && !non_empty_text(&link["vip"]["ip"]).is_some_and(is_ip) {
         problems.push("vip.ip must be an IP address without a prefix length");
     }
     if has_vip && is_worker {
@@ -97,12 +101,12 @@ fn interface_problems(link: &Value, is_worker: bool) -> Vec<&'static str> {
 
 /// Whether a value is `0.0.0.0` or `::`, with or without a prefix length.
 fn is_unspecified(value: &Value) -> bool {
-    text(value)
+    non_empty_text(value)
         .and_then(address)
         .is_some_and(|network| network.addr().is_unspecified())
 }
 
-fn text(value: &Value) -> Option<&str> {
+fn non_empty_text(value: &Value) -> Option<&str> {
     value.as_str().filter(|text| !text.is_empty())
 }
 

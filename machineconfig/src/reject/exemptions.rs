@@ -21,10 +21,10 @@ pub(super) fn check(document: &Document, found: &mut Vec<Finding>) {
         return;
     };
     for list in ["namespaces", "runtimeClasses", "usernames"] {
-        for name in repeated(&plugin["configuration"]["exemptions"][list]) {
-            // While a patch is being renamed, the old and the new patch both exist. So admission
-            // must allow most repeats, and the controller waits until one patch is gone
-            // [whole-commits].
+        for name in repeated_names(&plugin["configuration"]["exemptions"][list]) {
+            // A repeat is expected while a patch is being renamed, because the old and the new
+            // patch both exist. Admission therefore only warns, and the controller waits until one
+            // patch is gone [whole-commits]. A repeat of Talos's own default would never go away.
             let (weight, reason) = if list == "namespaces" && name == "kube-system" {
                 (Weight::Invalid, "Talos exempts it by default")
             } else {
@@ -41,8 +41,13 @@ pub(super) fn check(document: &Document, found: &mut Vec<Finding>) {
     }
 }
 
-fn repeated(list: &Value) -> BTreeSet<&str> {
+fn repeated_names(list: &Value) -> BTreeSet<&str> {
     let mut seen = BTreeSet::new();
-    let names = items(list).iter().filter_map(Value::as_str);
-    names.filter(|name| !seen.insert(*name)).collect()
+    let mut repeated = BTreeSet::new();
+    for name in items(list).iter().filter_map(Value::as_str) {
+        if !seen.insert(name) {
+            repeated.insert(name);
+        }
+    }
+    repeated
 }

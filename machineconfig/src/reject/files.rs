@@ -9,14 +9,14 @@ use crate::config::Document;
 use crate::effects::CRI_FILE;
 use crate::network::items;
 
-const MANIFESTS: &str = "/etc/kubernetes/manifests";
+const STATIC_POD_DIRECTORY: &str = "/etc/kubernetes/manifests";
 
 pub(super) fn check(main: &Document, found: &mut Vec<Finding>) {
     for file in items(&main.value()["machine"]["files"]) {
         let path = file["path"].as_str().unwrap_or_default();
         let problem = match file["op"].as_str() {
-            Some("create") if is_manifest(path) => {
-                found.push(early_manifest(path));
+            Some("create") if is_static_pod(path) => {
+                found.push(static_pod_finding(path));
                 continue;
             }
             Some("create") if !may_create(path) => {
@@ -32,15 +32,15 @@ pub(super) fn check(main: &Document, found: &mut Vec<Finding>) {
     }
 }
 
-fn is_manifest(path: &str) -> bool {
+fn is_static_pod(path: &str) -> bool {
     path.rsplit_once('/')
-        .is_some_and(|(directory, _)| directory == MANIFESTS)
+        .is_some_and(|(directory, _)| directory == STATIC_POD_DIRECTORY)
 }
 
 /// Reports a file in the directory of static Pods. Talos 1.10 to 1.13 write the files before
 /// `/etc/kubernetes` is writable. The finding is only advice, because a configuration does not say
 /// which release of Talos will run it.
-fn early_manifest(path: &str) -> Finding {
+fn static_pod_finding(path: &str) -> Finding {
     let text = format!(
         "machine.files: Talos 1.10 to 1.13 would not boot with {}; declare a static Pod in machine.pods",
         shown(path)
@@ -52,6 +52,6 @@ fn early_manifest(path: &str) -> Finding {
 }
 
 fn may_create(path: &str) -> bool {
-    let first = path.trim_start_matches('/').split('/').next();
-    first == Some("var") || path == CRI_FILE
+    let top_directory = path.trim_start_matches('/').split('/').next();
+    top_directory == Some("var") || path == CRI_FILE
 }

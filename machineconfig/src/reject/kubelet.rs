@@ -29,12 +29,12 @@ pub(super) fn check(document: &Document, allowed: &Allowed, found: &mut Vec<Find
     let Some(settings) = document.value().pointer(pointer) else {
         return;
     };
-    let mut search = Search {
+    let mut schema_check = SchemaCheck {
         allowed,
         problems: Vec::new(),
     };
-    search.visit(settings, &Type::Struct(KUBELET.to_owned()), path);
-    found.extend(search.problems.into_iter().map(|text| Finding {
+    schema_check.visit(settings, &Type::Struct(KUBELET.to_owned()), path);
+    found.extend(schema_check.problems.into_iter().map(|text| Finding {
         text,
         weight: Weight::Advice,
     }));
@@ -42,12 +42,12 @@ pub(super) fn check(document: &Document, allowed: &Allowed, found: &mut Vec<Find
 
 /// Checks the kubelet's settings against their schema. Unlike the decoder, the search continues
 /// after a problem, so that an existing problem cannot hide a new problem.
-struct Search<'a> {
+struct SchemaCheck<'a> {
     allowed: &'a Allowed,
     problems: Vec<String>,
 }
 
-impl Search<'_> {
+impl SchemaCheck<'_> {
     fn visit(&mut self, value: &Value, ty: &Type, path: &str) {
         match (ty, value) {
             (Type::Any, _) | (_, Value::Null) => {}
@@ -58,8 +58,8 @@ impl Search<'_> {
                     match schema::fields(name).get(key) {
                         Some(field) => self.visit(inner, &field.ty, &path),
                         None if key.contains(VARIABLE) => {}
-                        None => self.note(&path, || {
-                            let remark = spelling::of_key(name, key);
+                        None => self.report(&path, || {
+                            let remark = spelling::hint_for_key(name, key);
                             format!("is not a field of the kubelet that Ichor knows{remark}; check its spelling")
                         }),
                     }
@@ -76,19 +76,20 @@ impl Search<'_> {
                 }
             }
             (Type::Text, Value::Number(_) | Value::Bool(_)) => {
-                self.note(path, || "must be text; put it in quotes".to_owned());
+                self.report(path, || "must be text; put it in quotes".to_owned());
             }
             _ if is_scalar_of(value, ty) => {}
             (Type::Int { .. } | Type::Float | Type::Bool, Value::String(_)) => {
-                self.note(path, || {
+                self.report(path, || {
                     format!("must be {}, without quotes", leaf::expected(ty))
                 });
             }
-            _ => self.note(path, || format!("must be {}", leaf::expected(ty))),
+            _ => self.report(path, || format!("must be {}", leaf::expected(ty))),
         }
     }
 
-    fn note(&mut self, path: &str, problem: impl FnOnce() -> String) {
+    /// Adds a problem, unless the setting is explicitly allowed or there are too many problems.
+    fn report(&mut self, path: &str, problem: impl FnOnce() -> String) {
         if self.problems.len() < PROBLEMS_MAX && !self.allowed.has(path) {
             self.problems.push(format!(
                 "{path} {}, or the next boot may have no kubelet",

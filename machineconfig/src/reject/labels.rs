@@ -17,6 +17,7 @@ const TAINT: Rule = (
     is_taint,
     "EFFECT or VALUE:EFFECT, with NoSchedule, PreferNoSchedule or NoExecute",
 );
+/// An annotation may have any value.
 const ANNOTATION: Rule = (|_| true, "");
 
 /// The maps to check: the kind of the document, the path of the map, and the rule for its values.
@@ -51,14 +52,14 @@ pub(super) fn check(document: &Document, found: &mut Vec<Finding>) {
 /// Whether Kubernetes and Talos accept the key of a label, an annotation or a taint.
 pub fn is_label_key(key: &str) -> bool {
     match key.split_once('/') {
-        Some((prefix, name)) => is_object_name(prefix) && is_word(name),
-        None => is_word(key),
+        Some((prefix, name)) => is_object_name(prefix) && is_label_name(name),
+        None => is_label_name(key),
     }
 }
 
 /// Whether Kubernetes and Talos accept the value of a label or a taint.
 pub fn is_label_value(value: &str) -> bool {
-    value.is_empty() || is_word(value)
+    value.is_empty() || is_label_name(value)
 }
 
 fn is_taint(text: &str) -> bool {
@@ -66,7 +67,9 @@ fn is_taint(text: &str) -> bool {
     is_label_value(value) && matches!(effect, "NoSchedule" | "PreferNoSchedule" | "NoExecute")
 }
 
-fn is_word(word: &str) -> bool {
+/// Whether a text has 1 to 63 letters, digits, `-`, `_` and `.`, and starts and ends with a letter
+/// or a digit.
+fn is_label_name(word: &str) -> bool {
     let is_inner = |letter: char| letter.is_ascii_alphanumeric() || "-_.".contains(letter);
     let is_edge = |letter: char| letter.is_ascii_alphanumeric();
     word.len() <= 63

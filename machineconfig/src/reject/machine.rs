@@ -12,7 +12,7 @@ use serde_json::Value;
 const API_ACCESS: &str = "machine.features.kubernetesTalosAPIAccess";
 
 pub(super) fn check(document: &Document, is_worker: bool, found: &mut Vec<Finding>) {
-    found.extend(unreadable_numbers(document));
+    found.extend(invalid_numeric_arguments(document));
     match document.kind() {
         MAIN if is_worker => check_worker_api_access(document.value(), found),
         "HostnameConfig" => check_hostname(document.value(), found),
@@ -38,27 +38,35 @@ fn check_hostname(value: &Value, found: &mut Vec<Finding>) {
             weight: Weight::Incomplete,
         });
     }
-    let first = hostname.split('.').next().unwrap_or_default();
-    if hostname.len() > 253 || !(1..=63).contains(&first.len()) {
+    let first_label = hostname.split('.').next().unwrap_or_default();
+    if hostname.len() > 253 || !(1..=63).contains(&first_label.len()) {
         let text = "HostnameConfig: hostname may have at most 253 characters, and 1 to 63 before the first dot";
         found.push(Finding::invalid(text.to_owned()));
     }
 }
 
-const BYTES: &str = "a number of bytes, such as \"8589934592\" for 8 GiB";
+const EXPECTED_BYTES: &str = "a number of bytes, such as \"8589934592\" for 8 GiB";
 
 /// The arguments that Ichor reads as numbers, and whose programs do not start with any other value.
 /// Each row has the kind of the document, the path, and a description of the valid values.
-const NUMBERS: [(&str, &str, &str); 4] = [
-    (MAIN, "cluster.etcd.extraArgs.quota-backend-bytes", BYTES),
-    ("EtcdMemberConfig", "extraArgs.quota-backend-bytes", BYTES),
+const NUMERIC_ARGUMENTS: [(&str, &str, &str); 4] = [
+    (
+        MAIN,
+        "cluster.etcd.extraArgs.quota-backend-bytes",
+        EXPECTED_BYTES,
+    ),
+    (
+        "EtcdMemberConfig",
+        "extraArgs.quota-backend-bytes",
+        EXPECTED_BYTES,
+    ),
     (MAIN, "cluster.apiServer.extraArgs.secure-port", "a port"),
     ("KubeAPIServerConfig", "extraArgs.secure-port", "a port"),
 ];
 
-fn unreadable_numbers(document: &Document) -> Vec<Finding> {
+fn invalid_numeric_arguments(document: &Document) -> Vec<Finding> {
     let mut found = Vec::new();
-    for (kind, path, wanted) in NUMBERS {
+    for (kind, path, wanted) in NUMERIC_ARGUMENTS {
         if kind != document.kind() {
             continue;
         }

@@ -12,10 +12,14 @@ use crate::schema::MAIN;
 use serde_json::Value;
 use std::collections::BTreeSet;
 
+/// What is wrong with an endpoint of a mirror.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Problem {
+    /// The endpoint starts with neither `http://` nor `https://`.
     NoScheme,
+    /// The endpoint has no scheme, but Talos still accepts it. See [`is_bare_host`].
     BareHost,
+    /// The endpoint uses `http://`, although its host has TLS settings.
     TlsForHttp,
 }
 
@@ -32,7 +36,7 @@ pub(super) fn check(config: &Config, found: &mut Vec<Finding>) {
             let problems: BTreeSet<_> = urls
                 .into_iter()
                 .filter_map(Value::as_str)
-                .filter_map(|url| problem(document, url, &tls_hosts))
+                .filter_map(|url| endpoint_problem(document, url, &tls_hosts))
                 .collect();
             found.extend(
                 problems
@@ -46,7 +50,7 @@ pub(super) fn check(config: &Config, found: &mut Vec<Finding>) {
 /// Returns each registry with the URLs of its mirror.
 fn mirrors(document: &Document) -> Vec<(&str, Vec<&Value>)> {
     match document.kind() {
-        MAIN => registries(document, "mirrors")
+        MAIN => registry_entries(document, "mirrors")
             .map(|(registry, mirror)| {
                 (
                     registry.as_str(),
@@ -65,7 +69,7 @@ fn mirrors(document: &Document) -> Vec<(&str, Vec<&Value>)> {
 
 fn hosts_with_tls(document: &Document) -> Vec<&str> {
     match document.kind() {
-        MAIN => registries(document, "config")
+        MAIN => registry_entries(document, "config")
             .filter(|(_, settings)| settings["tls"].is_object())
             .map(|(host, _)| host.as_str())
             .collect(),
@@ -74,7 +78,7 @@ fn hosts_with_tls(document: &Document) -> Vec<&str> {
     }
 }
 
-fn registries<'a>(
+fn registry_entries<'a>(
     main: &'a Document,
     field: &str,
 ) -> impl Iterator<Item = (&'a String, &'a Value)> {
@@ -82,7 +86,7 @@ fn registries<'a>(
     entries.into_iter().flatten()
 }
 
-fn problem(document: &Document, url: &str, tls_hosts: &BTreeSet<&str>) -> Option<Problem> {
+fn endpoint_problem(document: &Document, url: &str, tls_hosts: &BTreeSet<&str>) -> Option<Problem> {
     let (scheme, rest) = url.split_once("://").unwrap_or_default();
     if url.starts_with(VARIABLE) || scheme.eq_ignore_ascii_case("https") {
         None

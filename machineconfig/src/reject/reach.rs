@@ -22,6 +22,7 @@ fn check_addresses(config: &Config, links: &[Link], is_worker: bool, found: &mut
     for link in links.iter().filter(|link| !link.is_local()) {
         for address in &link.addresses {
             let ip = address.addr();
+            // A /31 or a /32 has neither a network address nor a broadcast address.
             let has_broadcast = ip.is_ipv4() && address.prefix_len() <= 30;
             let what = if has_broadcast && ip == address.network() {
                 "the address of its network"
@@ -48,15 +49,15 @@ fn check_addresses(config: &Config, links: &[Link], is_worker: bool, found: &mut
 /// (`route_config.go` in `internal/app/machined/pkg/controllers/network`). The networks of all
 /// links count as connected, because two names may refer to the same link.
 fn check_gateways(links: &[Link], found: &mut Vec<Finding>) {
-    let direct = links
+    let on_link_routes = links
         .iter()
         .flat_map(|link| &link.routes)
         .filter(|route| route.gateway.is_none_or(|gateway| gateway.is_unspecified()))
         .filter_map(|route| route.destination)
         .filter(|destination| destination.prefix_len() > 0);
     let addresses = links.iter().flat_map(|link| &link.addresses).copied();
-    let connected: Vec<IpNet> = addresses.chain(direct).collect();
-    let is_reached = |gateway: &IpAddr| {
+    let connected: Vec<IpNet> = addresses.chain(on_link_routes).collect();
+    let is_reachable = |gateway: &IpAddr| {
         gateway.is_unspecified()
             || is_link_local(*gateway)
             || connected.iter().any(|network| network.contains(gateway))
@@ -64,13 +65,15 @@ fn check_gateways(links: &[Link], found: &mut Vec<Finding>) {
     let any_dhcp = links.iter().any(|link| link.dhcp);
     for link in links {
         let weight = match link.addresses.as_slice() {
+            // DHCP may provide an address in the network of the gateway.
             _ if link.dhcp => continue,
             [] if any_dhcp => continue,
+            // Another patch may still give the link its address.
             [] => Weight::Dependent,
             _ => Weight::Invalid,
         };
         let gateways = link.routes.iter().filter_map(|route| route.gateway);
-        for gateway in gateways.filter(|gateway| !is_reached(gateway)) {
+        for gateway in gateways.filter(|gateway| !is_reachable(gateway)) {
             let text = format!(
                 "{}: no address or route reaches gateway {gateway}; correct it, or add a route to {} without a gateway",
                 link_label(link),

@@ -7,9 +7,11 @@ use crate::network::items;
 use ipnet::IpNet;
 use serde_json::Value;
 
+/// A service network may have at most 2^20 addresses.
 const SERVICE_HOST_BITS_MAX: u8 = 20;
 /// A pod network may be split into at most 2^16 subnets for Nodes.
 const NODE_BITS_MAX: u64 = 16;
+/// Every network must have at least 2^4 addresses.
 const HOST_BITS_MIN: u8 = 4;
 
 pub(super) fn check(document: &Document, found: &mut Vec<Finding>) {
@@ -67,15 +69,15 @@ fn pod_size_problem(text: &str, document: &Value) -> Option<String> {
         IpNet::V4(_) => ("nodeCIDRMaskSizeIPv4", 24),
         IpNet::V6(_) => ("nodeCIDRMaskSizeIPv6", 64),
     };
-    let node = document[field]
+    let node_prefix_len = document[field]
         .as_u64()
         .filter(|size| *size != 0)
         .unwrap_or(default);
-    let widest = node.saturating_sub(NODE_BITS_MAX);
-    let fits = (widest..=node).contains(&network.prefix_len().into());
+    let widest = node_prefix_len.saturating_sub(NODE_BITS_MAX);
+    let fits = (widest..=node_prefix_len).contains(&network.prefix_len().into());
     (!fits).then(|| {
         format!(
-            "the pod network {network}: use a prefix from /{widest} to /{node}, or change {field}"
+            "the pod network {network}: use a prefix from /{widest} to /{node_prefix_len}, or change {field}"
         )
     })
 }

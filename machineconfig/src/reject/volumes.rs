@@ -37,7 +37,7 @@ const PROVISIONING: [&str; 4] = [
 ];
 
 pub(super) fn check(document: &Document, allowed: &Allowed, found: &mut Vec<Finding>) {
-    let mut volume = Volume { document, found };
+    let mut volume = VolumeCheck { document, found };
     match document.kind() {
         MAIN => {
             volume.check_keys("machine.systemDiskEncryption.state");
@@ -71,24 +71,24 @@ pub fn size_problem(min: &str, max: &str) -> Option<(&'static str, String)> {
 }
 
 /// A document that configures a volume, and the findings so far.
-struct Volume<'a> {
+struct VolumeCheck<'a> {
     document: &'a Document,
     found: &'a mut Vec<Finding>,
 }
 
-impl<'a> Volume<'a> {
+impl<'a> VolumeCheck<'a> {
     fn check_system_volume(&mut self) {
         let name = self.text("name");
         if !SYSTEM_VOLUMES.contains(&name) {
             let names = SYSTEM_VOLUMES.join(", ");
             let problem = format!("must be one of {names}; use a UserVolumeConfig for others");
-            self.invalid("name", &problem);
+            self.report_invalid("name", &problem);
         }
         if name == "STATE" {
             self.forbid(&PROVISIONING, "for STATE");
             let mut keys = self.list("encryption.keys").iter();
             if keys.any(|key| key["lockToState"] == true) {
-                self.invalid("encryption.keys", "may not use lockToState; remove it");
+                self.report_invalid("encryption.keys", "may not use lockToState; remove it");
             }
         }
         self.check_sizes();
@@ -100,7 +100,7 @@ impl<'a> Volume<'a> {
         let is_allowed = |letter: char| letter.is_ascii_alphanumeric() || letter == '-';
         if !(1..=NAME_MAX).contains(&name.len()) || !name.chars().all(is_allowed) {
             let problem = format!("must be 1 to {NAME_MAX} letters, digits and dashes");
-            self.invalid("name", &problem);
+            self.report_invalid("name", &problem);
         }
         let [selector, limits @ .., grow] = PROVISIONING;
         match self.text("volumeType") {
@@ -115,12 +115,12 @@ impl<'a> Volume<'a> {
                 self.forbid_unless_allowed(grow, "for a whole disk", allowed);
             }
             _ if !self.has(MIN_SIZE) && !self.has(MAX_SIZE) => {
-                self.missing("provisioning", "requires minSize, maxSize or both");
+                self.report_incomplete("provisioning", "requires minSize, maxSize or both");
             }
             _ => self.check_sizes(),
         }
         if !self.has(selector) {
-            self.missing(
+            self.report_incomplete(
                 selector,
                 "is required, and each patch of the volume must repeat it",
             );
@@ -137,13 +137,13 @@ impl<'a> Volume<'a> {
                 "is not allowed {case} before Talos 1.15; remove it, or add {name} to the annotation {}",
                 ichor_crds::ALLOW_UNKNOWN
             );
-            self.invalid(field, &problem);
+            self.report_invalid(field, &problem);
         }
     }
 
     fn check_sizes(&mut self) {
         if let Some((field, problem)) = size_problem(self.text(MIN_SIZE), self.text(MAX_SIZE)) {
-            self.invalid(&format!("provisioning.{field}"), &problem);
+            self.report_invalid(&format!("provisioning.{field}"), &problem);
         }
     }
 
@@ -151,7 +151,7 @@ impl<'a> Volume<'a> {
         if self.text("encryption.provider") == "luks2" {
             self.check_keys("encryption");
         } else if !self.list("encryption.keys").is_empty() {
-            self.missing("encryption.provider", "is required with keys; set luks2");
+            self.report_incomplete("encryption.provider", "is required with keys; set luks2");
         }
     }
 
@@ -163,7 +163,7 @@ impl<'a> Volume<'a> {
         let field = format!("{encryption}.keys");
         let keys = self.list(&field);
         if keys.is_empty() {
-            self.missing(&field, "requires a key, such as {slot: 0, nodeID: {}}");
+            self.report_incomplete(&field, "requires a key, such as {slot: 0, nodeID: {}}");
         }
         let mut slots = HashMap::new();
         for key in keys {
@@ -181,12 +181,12 @@ impl<'a> Volume<'a> {
                 let problem = format!(
                     "has slot {slot} twice; use another slot, because the keys of patches are appended"
                 );
-                self.invalid(&field, &problem);
+                self.report_invalid(&field, &problem);
             }
             let sources = ["static", "nodeID", "kms", "tpm"];
             if sources.iter().all(|source| key[source].is_null()) {
                 let problem = format!("requires static, nodeID, kms or tpm in slot {slot}");
-                self.invalid(&field, &problem);
+                self.report_invalid(&field, &problem);
             }
         }
     }
@@ -194,7 +194,7 @@ impl<'a> Volume<'a> {
     fn forbid(&mut self, fields: &[&str], when: &str) {
         for field in fields {
             if self.has(field) {
-                self.invalid(field, &format!("is not allowed {when}; remove it"));
+                self.report_invalid(field, &format!("is not allowed {when}; remove it"));
             }
         }
     }
@@ -212,11 +212,11 @@ impl<'a> Volume<'a> {
         at(self.document.value(), field).map_or(&[], items)
     }
 
-    fn invalid(&mut self, field: &str, problem: &str) {
+    fn report_invalid(&mut self, field: &str, problem: &str) {
         self.report(Weight::Invalid, field, problem);
     }
 
-    fn missing(&mut self, field: &str, problem: &str) {
+    fn report_incomplete(&mut self, field: &str, problem: &str) {
         self.report(Weight::Incomplete, field, problem);
     }
 

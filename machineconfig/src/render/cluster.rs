@@ -24,7 +24,7 @@ pub(super) fn fill(draft: &mut Draft, input: &Input<'_>) {
     for component in Component::ALL {
         let version = input.running.version(component);
         let version = version.unwrap_or(&spec.kubernetes_version);
-        for (kind, pointer) in component.images() {
+        for (kind, pointer) in component.image_locations() {
             draft.replace(kind, pointer, |image| {
                 let repository = image.rsplit_once(':').map_or(image, |it| it.0);
                 format!("{repository}:{version}")

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 /// The sections that have no effect while they are empty. `machine.network` is not listed, because
 /// an empty `machine.network` distinguishes one contract from another.
-const SECTIONS: [&str; 9] = [
+const NO_EFFECT_WHEN_EMPTY: [&str; 9] = [
     "cluster.adminKubeconfig",
     "cluster.coreDNS",
     "cluster.externalCloudProvider",
@@ -22,7 +22,7 @@ const SECTIONS: [&str; 9] = [
 ];
 
 /// Removes the defaults that `running` omits, and adds the empty sections that `running` has.
-pub(super) fn keep(config: &mut Config, running: &Config) {
+pub(super) fn keep_spelling(config: &mut Config, running: &Config) {
     for (pointer, default) in [("/debug", false), ("/persist", true)] {
         if config.find(MAIN, pointer) == Some(&default.into())
             && running.find(MAIN, pointer).is_none()
@@ -30,7 +30,7 @@ pub(super) fn keep(config: &mut Config, running: &Config) {
             config.remove_field(pointer);
         }
     }
-    for section in SECTIONS {
+    for section in NO_EFFECT_WHEN_EMPTY {
         let pointer = format!("/{}", section.replace('.', "/"));
         if config.find(MAIN, &pointer).is_none()
             && running.find(MAIN, &pointer).is_some_and(is_empty)
@@ -41,6 +41,7 @@ pub(super) fn keep(config: &mut Config, running: &Config) {
     }
 }
 
+/// Whether a section has no fields, or only empty lists.
 fn is_empty(section: &Value) -> bool {
     let fields = section.as_object();
     fields.is_some_and(|fields| fields.values().all(|value| *value == json!([])))

@@ -1,8 +1,8 @@
 //! Completes the keys, the identity and the networks of a configuration, as the last step of a
 //! render [protect-values].
 //!
-//! The secrets bundle decides what the keys mean. The running configuration of the machine decides
-//! whether they are written in the main document or in separate documents.
+//! The values of the keys come from the secrets bundle. The running configuration of the machine
+//! decides whether they are written in the main document or in separate documents.
 
 use crate::config::Id;
 use crate::places::{Group, Place};
@@ -11,7 +11,7 @@ use crate::{Config, Encryption, Keys, Secrets};
 use serde_json::{Value, json};
 
 /// Documents of contract v1.14, with the fields that they replace.
-const MIGRATED: [(&str, &str); 5] = [
+const MIGRATED_SETTINGS: [(&str, &str); 5] = [
     ("DiscoveryServiceConfig", "/cluster/discovery"),
     ("KubeAPIServerConfig", "/cluster/apiServer"),
     ("KubePrismConfig", "/machine/features/kubePrism"),
@@ -19,11 +19,11 @@ const MIGRATED: [(&str, &str); 5] = [
     ("UnattendedInstallConfig", "/machine/install"),
 ];
 
-/// Completes a patched configuration. `contract` is the default configuration for the same contract
-/// and role.
+/// Completes a patched configuration. `defaults` is the configuration without patches for the same
+/// contract and role.
 pub(super) fn finish(
     config: &mut Config,
-    contract: &Config,
+    defaults: &Config,
     running: Option<&Config>,
     secrets: &Secrets,
 ) {
@@ -32,11 +32,11 @@ pub(super) fn finish(
         .iter()
         .map(|document| document.id.clone())
         .collect();
-    if !contract.is_worker() {
+    if !defaults.is_worker() {
         add_entries(config, secrets);
     }
     if let Some(running) = running {
-        follow_running(config, contract, running, secrets);
+        write_like_running(config, defaults, running, secrets);
     }
     // If the service account key is in the main document, Talos takes the issuer from the endpoint
     // in the main document, and crashes without that endpoint (`K8sServiceAccountConfig`). So the
@@ -62,7 +62,7 @@ pub(super) fn finish(
 /// after the patches: a JSON patch works only on a configuration with a single document.
 fn add_entries(config: &mut Config, secrets: &Secrets) {
     if let Some(encryption) = &secrets.entries.encryption {
-        set_meaning(
+        set_group(
             Group::Encryption,
             config,
             &json!({"config": encryption.to_config_field()}),
@@ -70,7 +70,7 @@ fn add_entries(config: &mut Config, secrets: &Secrets) {
     }
     if secrets.needs_identity {
         let encryption = Encryption::of(config).with_identity();
-        set_meaning(
+        set_group(
             Group::Encryption,
             config,
             &json!({"config": encryption.to_config_field()}),
@@ -80,43 +80,44 @@ fn add_entries(config: &mut Config, secrets: &Secrets) {
         && let Some(mut accounts) = Group::Accounts.read(config)
     {
         secrets.entries.add_issuers(&mut accounts);
-        set_meaning(Group::Accounts, config, &accounts);
+        set_group(Group::Accounts, config, &accounts);
     }
 }
 
-/// Sets the meaning of a group, in its current place if possible. Otherwise the group moves to its
-/// separate document, which can express more than the main document.
-fn set_meaning(group: Group, config: &mut Config, meaning: &Value) {
+/// Sets the canonical value of a group (see [`Group::read`]), in its current place if possible.
+/// Otherwise the group moves to its separate document, which can express more than the main
+/// document.
+fn set_group(group: Group, config: &mut Config, canonical: &Value) {
     let mut places = group.place(config).into_iter().chain([Place::Document]);
-    if let Some(changed) = places.find_map(|place| group.with_meaning(config, place, meaning)) {
+    if let Some(changed) = places.find_map(|place| group.with_canonical(config, place, canonical)) {
         *config = changed;
     }
 }
 
 /// Writes each group where the running configuration has it. During a migration between the main
 /// document and separate documents, the groups stay where the render has put them.
-fn follow_running(config: &mut Config, contract: &Config, running: &Config, secrets: &Secrets) {
-    let is_migration = if contract.has_split_format() {
+fn write_like_running(config: &mut Config, defaults: &Config, running: &Config, secrets: &Secrets) {
+    let is_migration = if defaults.has_split_format() {
         moves_to_documents(running, config)
     } else {
         moves_to_documents(config, running)
     };
     for group in Group::ALL {
         let Some(place) = group.place(config) else {
-            keep_spare_keys(group, config, running, secrets);
+            keep_unused_worker_keys(group, config, running, secrets);
             continue;
         };
         // The CA of etcd follows the machine even during a migration, because no contract generates
         // its document. The cluster's name and endpoint stay where they are if a patch has moved
         // them.
-        let is_fixed = (is_migration && group != Group::EtcdCa)
-            || (group == Group::Cluster && group.place(contract) != Some(place));
-        if !is_fixed {
-            group.follow(config, running);
+        let keeps_rendered_place = (is_migration && group != Group::EtcdCa)
+            || (group == Group::Cluster && group.place(defaults) != Some(place));
+        if !keeps_rendered_place {
+            group.write_like(config, running);
         } else if group == Group::Encryption {
             // Copy the running encryption before moving it, so that it keeps the provider
             // `identity` that the main document implies.
-            group.follow(config, running);
+            group.write_like(config, running);
             group.move_to(config, place);
         }
     }
@@ -125,7 +126,7 @@ fn follow_running(config: &mut Config, contract: &Config, running: &Config, secr
 /// Whether several settings are in the main document of `old`, and in separate documents of `new`.
 /// A single moved setting is the work of a patch, and does not count as a migration.
 fn moves_to_documents(old: &Config, new: &Config) -> bool {
-    let moved = MIGRATED.iter().filter(|(kind, field)| {
+    let moved = MIGRATED_SETTINGS.iter().filter(|(kind, field)| {
         old.find(MAIN, field).is_some()
             && old.find(kind, "").is_none()
             && new.find(kind, "").is_some()
@@ -135,7 +136,7 @@ fn moves_to_documents(old: &Config, new: &Config) -> bool {
 
 /// Keeps control plane keys in the configuration of a worker, if the worker already has them and
 /// they match the bundle. Talos ignores these keys on a worker.
-fn keep_spare_keys(group: Group, config: &mut Config, running: &Config, secrets: &Secrets) {
+fn keep_unused_worker_keys(group: Group, config: &mut Config, running: &Config, secrets: &Secrets) {
     let is_for_control_planes = matches!(
         group,
         Group::AggregatorCa | Group::EtcdCa | Group::Accounts | Group::Encryption

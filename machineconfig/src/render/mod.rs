@@ -118,7 +118,7 @@ fn patched(input: &Input<'_>) -> Result<(Config, Vec<Skipped>), RenderError> {
     if input.machine.adopted
         && let Some(running) = input.running.config
     {
-        empty::keep(&mut config, running);
+        empty::keep_spelling(&mut config, running);
     }
     // No sample has accepted CAs, so the trial of a patch would not notice their deletion.
     cluster::accept_cas(&mut config, input.secrets);

@@ -1,7 +1,7 @@
 //! The versions that a machine runs. Only operations change them, so they take precedence over those of the specs.
 
 use crate::Config;
-use crate::component::{Component, at_version, image_version, numbers, without_variant};
+use crate::component::{Component, at_version, image_version, version_numbers, without_variant};
 use crate::schema::MAIN;
 
 /// What a machine runs. Empty for a new machine that gets the versions of its cluster.
@@ -35,7 +35,7 @@ impl<'a> Running<'a> {
         for component in Component::ALL {
             let newer = self.version(component).and_then(|version| {
                 let image = component.image(config)?;
-                let is_older = numbers(image_version(image)?)? < numbers(version)?;
+                let is_older = version_numbers(image_version(image)?)? < version_numbers(version)?;
                 at_version(image, without_variant(version)).filter(|_| is_older)
             });
             if let Some(image) = newer {
