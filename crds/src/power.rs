@@ -84,7 +84,7 @@ impl FromStr for UpsAddress {
         let (name, server) = text
             .trim()
             .split_once('@')
-            .filter(|(name, _)| is_word(name))
+            .filter(|(name, _)| is_plain_name(name))
             .ok_or(UpsAddressError::Name)?;
         let (host, port) = match server.rsplit_once(':') {
             Some((host, port)) if !server.ends_with(']') => (host, Some(port)),
@@ -95,7 +95,7 @@ impl FromStr for UpsAddress {
             .and_then(|rest| rest.strip_suffix(']'));
         let host = match in_brackets {
             Some(address) if address.parse::<Ipv6Addr>().is_ok() => address,
-            None if is_word(host) => host,
+            None if is_plain_name(host) => host,
             Some(_) | None => return Err(UpsAddressError::Host),
         };
         let port = port.map_or(Some(NUT_PORT), |text| text.parse().ok());
@@ -113,7 +113,8 @@ impl fmt::Display for UpsAddress {
     }
 }
 
-fn is_word(text: &str) -> bool {
+/// Whether a text is not empty, and has only ASCII letters, digits, `.`, `_` and `-`.
+fn is_plain_name(text: &str) -> bool {
     let is_allowed = |letter: char| letter.is_ascii_alphanumeric() || "._-".contains(letter);
     !text.is_empty() && text.chars().all(is_allowed)
 }

@@ -18,7 +18,8 @@ impl ClusterCa {
     /// Both CAs, in the order in which they are rotated.
     pub const ALL: [Self; 2] = [Self::Talos, Self::Kubernetes];
 
-    /// Returns the name of this CA as a field in the API, and as a command-line flag.
+    /// Returns `talos` or `kubernetes`. The custom resources use this word as the name of a field,
+    /// and the command line as the name of a flag.
     pub fn field(self) -> &'static str {
         match self {
             Self::Talos => "talos",
