@@ -28,6 +28,6 @@ pub use overrides::overrides;
 pub use patch::{PatchError, items, parse_patches, replace_patches, test_patch};
 pub use preview::{ClusterObjects, Preview};
 pub use render::{compare, redacted, render};
-pub use running::{Answers, OtherKeys};
+pub use running::{OtherKeys, RunningConfigs};
 pub use secret::read_secrets;
 pub use store::{StoreError, Wanted, store_patch};

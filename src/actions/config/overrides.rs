@@ -25,18 +25,20 @@ pub fn overrides(objects: &Objects, patches: &[TalosConfigPatch]) -> Vec<String>
         if !is_given(patch) || index + 1 == count {
             continue;
         }
-        let mut lost = changed_by_reapplying(&ordered, count, patch);
+        let mut overridden = changed_by_reapplying(&ordered, count, patch);
         // Ignore the settings that the patch changes each time it is applied, even directly after
         // itself. No later patch is to blame for those.
         let always_changed = changed_by_reapplying(&ordered, index + 1, patch);
-        lost.retain(|path| !always_changed.contains(path));
-        // Blame each lost setting on the first later patch after which it is gone.
+        overridden.retain(|path| !always_changed.contains(path));
+        // Blame each setting on the first later patch after which it is gone.
         for (later_index, later) in ordered.patches.iter().enumerate().skip(index + 1) {
-            if lost.is_empty() {
+            if overridden.is_empty() {
                 break;
             }
-            let gone = changed_by_reapplying(&ordered, later_index + 1, patch);
-            let paths: Vec<_> = lost.extract_if(.., |path| gone.contains(path)).collect();
+            let overridden_so_far = changed_by_reapplying(&ordered, later_index + 1, patch);
+            let paths: Vec<_> = overridden
+                .extract_if(.., |path| overridden_so_far.contains(path))
+                .collect();
             if !paths.is_empty() {
                 warnings.push(format!(
                     "TalosConfigPatch {} (priority {}) overrides {} of {}; change that patch, or give this one a higher priority",

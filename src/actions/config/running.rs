@@ -29,9 +29,9 @@ pub struct OtherKeys {
 
 /// The configuration that each machine runs, or why it could not be read. The type does not
 /// implement `Debug`, because configurations contain keys.
-pub struct Answers(Vec<(TalosMachine, Result<Config, ConfigError>)>);
+pub struct RunningConfigs(Vec<(TalosMachine, Result<Config, ConfigError>)>);
 
-impl Answers {
+impl RunningConfigs {
     /// Reads the configurations of the machines. Fails if a machine has other keys than `secrets`,
     /// because a configuration generated from that bundle would lock the machine out.
     pub async fn read(
@@ -46,10 +46,10 @@ impl Answers {
                 Box::pin(read_current(machine, credential, dialer)).await,
             )
         });
-        let answers: Vec<_> = stream::iter(reads).buffered(AT_ONCE).collect().await;
+        let results: Vec<_> = stream::iter(reads).buffered(AT_ONCE).collect().await;
         let in_bundle = Keys::of_bundle(secrets);
-        for (machine, answer) in &answers {
-            let what = match answer {
+        for (machine, result) in &results {
+            let what = match result {
                 Ok(config) => Keys::of_config(config).replaced_in(&in_bundle).join(", "),
                 Err(ConfigError::OtherCa(text)) => text.clone(),
                 Err(_) => continue,
@@ -59,37 +59,37 @@ impl Answers {
                 return Err(OtherKeys { machine, what });
             }
         }
-        Ok(Self(answers))
+        Ok(Self(results))
     }
 
     /// Returns the configuration that a machine runs, or why it is not known.
-    pub fn of(&self, machine: &TalosMachine) -> Result<&Config, String> {
+    pub fn config_of(&self, machine: &TalosMachine) -> Result<&Config, String> {
         let found = self
             .0
             .iter()
             .find(|(asked, _)| asked.name_any() == machine.name_any());
-        let (_, answer) = found.ok_or("it was not asked")?;
-        answer.as_ref().map_err(ToString::to_string)
+        let (_, result) = found.ok_or("it was not asked")?;
+        result.as_ref().map_err(ToString::to_string)
     }
 
     /// Returns the machines that have responded, with their configurations.
-    pub fn all(&self) -> impl Iterator<Item = (&TalosMachine, &Config)> {
+    pub fn responding(&self) -> impl Iterator<Item = (&TalosMachine, &Config)> {
         self.0
             .iter()
-            .filter_map(|(machine, answer)| Some((machine, answer.as_ref().ok()?)))
+            .filter_map(|(machine, result)| Some((machine, result.as_ref().ok()?)))
     }
 
     /// Returns the objects from which a machine's configuration is rendered. If the machine was not
     /// read and its status has no Kubernetes version, it gets the lowest version that the control
     /// planes run.
-    pub fn objects(&self, cluster: &ClusterObjects, machine: &TalosMachine) -> Objects {
+    pub fn objects_to_render(&self, cluster: &ClusterObjects, machine: &TalosMachine) -> Objects {
         let mut objects = cluster.objects(machine);
-        if self.of(machine).is_ok() || machine.kubernetes_version().is_some() {
+        if self.config_of(machine).is_ok() || machine.kubernetes_version().is_some() {
             return objects;
         }
         add_first_versions(&mut objects.machine, &cluster.cluster, &cluster.machines);
         let lowest = self
-            .all()
+            .responding()
             .filter(|(other, _)| other.is_control_plane())
             .filter_map(|(_, config)| kubernetes_version(config))
             .reduce(|lowest, version| {

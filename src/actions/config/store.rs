@@ -1,6 +1,6 @@
 //! Stores a plain Talos patch as a TalosConfigPatch.
 
-use super::patch::copy_allowed;
+use super::patch::copy_allow_unknown;
 use crate::actions::api::error::ActionError;
 use crate::actions::api::object;
 use ichor_crds::{LocalReference, MachineTarget, TalosConfigPatch, TalosConfigPatchSpec};
@@ -9,7 +9,7 @@ use serde_json::Value;
 
 /// Maximum number of attempts to update a patch. An update fails with a conflict if the controller
 /// has just written the patch's status.
-const ATTEMPTS: usize = 3;
+const UPDATE_ATTEMPTS: usize = 3;
 
 /// Why a patch is not stored.
 #[derive(Debug, thiserror::Error)]
@@ -81,7 +81,7 @@ impl Wanted {
         };
         let mut patch = TalosConfigPatch::new(&self.name, spec);
         if let Some(stored) = stored {
-            copy_allowed(stored, &mut patch);
+            copy_allow_unknown(stored, &mut patch);
         }
         Ok(patch)
     }
@@ -98,7 +98,7 @@ pub async fn store_patch(
         object::create(client, patch, false).await?;
         return Ok(());
     };
-    for _ in 0..ATTEMPTS {
+    for _ in 0..UPDATE_ATTEMPTS {
         let is_unchanged =
             |stored: &TalosConfigPatch| stored.uid() == shown.uid() && stored.spec == shown.spec;
         let Some(mut stored) = object::find(client, patch).await?.filter(is_unchanged) else {

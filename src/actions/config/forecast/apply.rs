@@ -1,7 +1,9 @@
 //! Simulates how a GitOps tool and the API server would apply a commit to the old objects.
 
 use super::Report;
-use super::state::{CLUSTER, MACHINE, Objects, PATCH, STORAGE, State, called, cluster_of, key};
+use super::state::{
+    CLUSTER, MACHINE, Objects, PATCH, STORAGE, State, cluster_of, display_name, key,
+};
 use super::warnings::{Edited, Warnings};
 use ichor_core::common::schema::{Mistake, Schemas};
 use ichor_core::common::text::listed;
@@ -10,7 +12,7 @@ use ichor_webhook::{DryRun, Settings};
 use serde::Deserialize as _;
 use serde_json::Value;
 
-const PRUNED: &str = "objects that the files lack count as pruned, so --objects must name the whole folder. To take a machine out of Git, first commit the annotation \
+const PRUNING_NOTE: &str = "objects that the files lack count as pruned, so --objects must name the whole folder. To take a machine out of Git, first commit the annotation \
     kustomize.toolkit.fluxcd.io/prune: disabled, or Prune=false for Argo CD";
 
 /// Returns the objects that would be stored after the commit. Admission's rejections go to
@@ -36,24 +38,24 @@ pub(super) async fn apply(
         {
             continue;
         }
-        if !stored.is_null() && (is_skipped(file) || is_skipped(stored)) {
+        if !stored.is_null() && (is_skipped_by_flux(file) || is_skipped_by_flux(stored)) {
             report.unknown.insert(format!(
                 "what Flux applies of {}, because an annotation lets it skip this object",
-                called(file)
+                display_name(file)
             ));
         }
-        let mut object = merged(file, stored);
+        let mut object = apply_over_stored(file, stored);
         let answer = before.judge(stored, &mut object).await;
-        let alone = answer.as_ref().ok().cloned();
+        let standalone_warnings = answer.as_ref().ok().cloned();
         let mistakes = answer
             .err()
             .unwrap_or_else(|| schemas.check_update(stored, &object));
-        refuse(report, file, &mistakes);
+        report_refusal(report, file, &mistakes);
         if object["spec"] != stored["spec"] {
             edited.push(Edited {
                 stored,
                 file,
-                alone,
+                standalone_warnings,
             });
         }
         applied.insert(key.clone(), object);
@@ -64,7 +66,7 @@ pub(super) async fn apply(
             && !applied.contains_key(&(CLUSTER.to_owned(), name.to_owned()))
         {
             let text = "no TalosCluster has this name; correct it, or add the file of the cluster";
-            refuse(
+            report_refusal(
                 report,
                 object,
                 &[Mistake::new("spec.clusterRef.name", text)],
@@ -73,25 +75,28 @@ pub(super) async fn apply(
     }
     let admission = DryRun::new(settings.clone(), applied.values());
     if !report.refused.is_empty() {
-        explain_order(&admission, &edited, report).await;
+        note_order_dependent_patches(&admission, &edited, report).await;
         return applied;
     }
     // Check each edit again against the resulting objects, because two edits of the commit may
     // conflict with each other.
     for edit in &edited {
         let Edited { stored, file, .. } = *edit;
-        match admission.judge(stored, &mut merged(file, stored)).await {
+        match admission
+            .judge(stored, &mut apply_over_stored(file, stored))
+            .await
+        {
             // Ignore the warnings about a patch with a `secretRef`. This dry run has no Secrets, so
             // admission would report every Secret as missing.
             Ok(_) if file["spec"]["secretRef"].is_object() => {}
             Ok(texts) => warnings.add(edit, &texts, &before, &pruned).await,
-            Err(mistakes) => refuse(report, file, &mistakes),
+            Err(mistakes) => report_refusal(report, file, &mistakes),
         }
     }
     for stored in pruned {
         if let Err(mistakes) = admission.admit(stored, &mut Value::Null).await {
-            refuse(report, stored, &mistakes);
-            report.notes.insert(PRUNED.to_owned());
+            report_refusal(report, stored, &mistakes);
+            report.notes.insert(PRUNING_NOTE.to_owned());
         }
     }
     applied
@@ -99,16 +104,20 @@ pub(super) async fn apply(
 
 /// Adds a note for each rejected patch that would be valid once the rest of the commit is stored.
 /// `admission` checks against the objects after the commit.
-async fn explain_order(admission: &DryRun, edited: &[Edited<'_>], report: &mut Report) {
+async fn note_order_dependent_patches(
+    admission: &DryRun,
+    edited: &[Edited<'_>],
+    report: &mut Report,
+) {
     for edit in edited {
-        if edit.alone.is_some() || edit.file["kind"] != PATCH {
+        if edit.standalone_warnings.is_some() || edit.file["kind"] != PATCH {
             continue;
         }
-        let mut object = merged(edit.file, edit.stored);
+        let mut object = apply_over_stored(edit.file, edit.stored);
         if admission.admit(edit.stored, &mut object).await.is_ok() {
             report.notes.insert(format!(
                 "{} is valid only after another edit of this commit, but admission checks it against the stored objects. Put both edits into one patch, or commit the other edit first",
-                called(edit.file)
+                display_name(edit.file)
             ));
         }
     }
@@ -126,7 +135,7 @@ fn prune<'a>(
 ) -> Vec<&'a Value> {
     let mut pruned = Vec::new();
     let mut kept = Vec::new();
-    let mut deletable = Vec::new();
+    let mut to_delete_by_hand = Vec::new();
     for (key, object) in old
         .objects
         .iter()
@@ -138,18 +147,19 @@ fn prune<'a>(
         // are only a part of its cluster's folder. That is the case for single files, and for a
         // folder without the TalosCluster.
         if old.is_stored
-            && (is_pending || !new.is_whole || !new.of_kind(CLUSTER).any(is_same_cluster))
+            && (is_pending || !new.is_whole_folder || !new.of_kind(CLUSTER).any(is_same_cluster))
         {
             continue;
         }
-        let is_owned = !old.is_stored || has_tool(object);
-        if is_owned && !is_protected(object) {
+        let is_from_git = !old.is_stored || is_managed_by_gitops(object);
+        if is_from_git && !is_protected_from_pruning(object) {
             applied.remove(key);
             pruned.push(object);
         } else {
-            kept.push(called(object));
-            if !is_owned && [PATCH, STORAGE].contains(&key.0.as_str()) {
-                deletable.push(object);
+            kept.push(display_name(object));
+            let (kind, _) = key;
+            if !is_from_git && [PATCH, STORAGE].contains(&kind.as_str()) {
+                to_delete_by_hand.push(object);
             }
         }
     }
@@ -159,7 +169,7 @@ fn prune<'a>(
             listed(&kept)
         ));
     }
-    for object in deletable {
+    for object in to_delete_by_hand {
         let (kind, name) = key(object);
         report.notes.insert(format!(
             "kubectl apply deletes nothing. If you have removed {name} on purpose: kubectl delete {} {name} -n {}",
@@ -168,7 +178,7 @@ fn prune<'a>(
         ));
     }
     if old.is_stored && !pruned.is_empty() {
-        let names: Vec<String> = pruned.iter().copied().map(called).collect();
+        let names: Vec<String> = pruned.iter().copied().map(display_name).collect();
         report.notes.insert(format!(
             "the files lack these objects, which Flux or Argo CD would prune: {}",
             names.join(", ")
@@ -178,13 +188,13 @@ fn prune<'a>(
 }
 
 /// Whether the metadata of a stored object shows that Flux or Argo CD manages it.
-pub(super) fn has_tool(object: &Value) -> bool {
+pub(super) fn is_managed_by_gitops(object: &Value) -> bool {
     kube::core::ObjectMeta::deserialize(&object["metadata"])
         .is_ok_and(|metadata| Tool::of(&metadata).is_some())
 }
 
 /// Whether an annotation or a label tells Flux or Argo CD not to prune the object.
-fn is_protected(object: &Value) -> bool {
+fn is_protected_from_pruning(object: &Value) -> bool {
     TOOLS.iter().any(|tool| {
         let (key, options) = tool.keep;
         let never_prune = options.split(',').next().unwrap_or(options);
@@ -196,7 +206,7 @@ fn is_protected(object: &Value) -> bool {
 }
 
 /// Whether an annotation tells Flux not to update the object.
-fn is_skipped(object: &Value) -> bool {
+fn is_skipped_by_flux(object: &Value) -> bool {
     let marks = [
         ("reconcile", "disabled"),
         ("ssa", "Ignore"),
@@ -211,7 +221,7 @@ fn is_skipped(object: &Value) -> bool {
 
 /// Returns the object that results from applying `file` over `stored`. The stored status stays, and
 /// so do the labels and annotations that were not set by applying a file.
-fn merged(file: &Value, stored: &Value) -> Value {
+fn apply_over_stored(file: &Value, stored: &Value) -> Value {
     let mut object = file.clone();
     let managers = stored["metadata"]["managedFields"]
         .as_array()
@@ -250,9 +260,9 @@ fn is_applier(manager: &Value) -> bool {
 }
 
 /// Reports each mistake as a reason for which the object would be rejected.
-fn refuse(report: &mut Report, object: &Value, mistakes: &[Mistake]) {
+fn report_refusal(report: &mut Report, object: &Value, mistakes: &[Mistake]) {
     for Mistake { path, text } in mistakes {
-        let place = [called(object), path.clone()].join(": ");
+        let place = [display_name(object), path.clone()].join(": ");
         report.refused.insert(format!(
             "{}: {}",
             place.trim_end_matches(": "),

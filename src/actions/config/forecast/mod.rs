@@ -37,7 +37,7 @@ pub struct Report {
     /// The entries of `warnings` that only repeat why a machine has no configuration. The text and
     /// Markdown outputs omit them.
     #[serde(skip)]
-    repeated: BTreeSet<String>,
+    redundant_warnings: BTreeSet<String>,
     /// Remarks about objects that the files lack, and about files that were not read the way Flux
     /// reads them.
     pub notes: BTreeSet<String>,
@@ -72,13 +72,13 @@ pub async fn forecast(
     ensure!(
         old.is_stored || old.of_kind(state::CLUSTER).next().is_some(),
         "the old objects have no TalosCluster; check the path, and name the whole folder of the cluster. Check a new cluster with ichor config validate{}",
-        old.hints()
+        old.notes_as_lines()
     );
     let mut report = Report {
         notes: old.notes.iter().chain(&new.notes).cloned().collect(),
         ..Report::default()
     };
-    old.assume(&new, &mut report)?;
+    old.fill_in_assumptions(&new, &mut report)?;
     if !old.is_stored {
         report_opaque_files(&old, &new, &mut report);
         report_opaque_files(&new, &old, &mut report);
@@ -97,13 +97,13 @@ pub async fn forecast(
         report.assumptions.push(text.to_owned());
     }
     for request in &new.requests {
-        let is_known = old.requests.iter().any(|known| {
-            state::key(known) == state::key(request) && known["spec"] == request["spec"]
+        let is_unchanged = old.requests.iter().any(|old_request| {
+            state::key(old_request) == state::key(request) && old_request["spec"] == request["spec"]
         });
-        if !is_known {
+        if !is_unchanged {
             report.unknown.insert(format!(
                 "what {} does; keep requests out of Git",
-                state::called(request)
+                state::display_name(request)
             ));
         }
     }

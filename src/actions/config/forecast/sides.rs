@@ -1,8 +1,10 @@
 //! Splits the old and the new objects by cluster, and adds the forecast of each cluster to the
 //! report. Patches with a `secretRef` get their text from the Secret where that is readable.
+//!
+//! A [`Side`] is one cluster with its objects, either before or after the commit.
 
 use super::Report;
-use super::apply::has_tool;
+use super::apply::is_managed_by_gitops;
 use super::state::{CLUSTER, MACHINE, Objects, PATCH, STORAGE, State, cluster_of, key};
 use crate::actions::api::bundle::merge_string_data;
 use crate::actions::api::object::of_kind;
@@ -37,22 +39,22 @@ pub(super) fn compare(
         )
         .filter_map(cluster_of)
         .collect();
-    let is_from_git = |object: &Value| !old.is_stored || has_tool(object);
+    let is_from_git = |object: &Value| !old.is_stored || is_managed_by_gitops(object);
     let mut unread = BTreeSet::new();
     for name in names {
         let cluster_key = (CLUSTER.to_owned(), name.to_owned());
-        let known: Vec<TalosCluster> = of_kind(
+        let versions: Vec<TalosCluster> = of_kind(
             [old.objects.get(&cluster_key), applied.get(&cluster_key)]
                 .into_iter()
                 .flatten(),
             CLUSTER,
         )?;
         // If the commit creates or deletes the TalosCluster, its only version serves both sides.
-        let Some((first, last)) = known.first().zip(known.last()) else {
+        let (Some(old_cluster), Some(new_cluster)) = (versions.first(), versions.last()) else {
             continue;
         };
-        let mut before = side(first, &old.objects, is_from_git)?;
-        let mut after = side(last, applied, |object| {
+        let mut before = collect_side(old_cluster, &old.objects, is_from_git)?;
+        let mut after = collect_side(new_cluster, applied, |object| {
             is_from_git(object) || new.objects.contains_key(&key(object))
         })?;
         assume_running(&mut before, &mut after);
@@ -65,22 +67,23 @@ pub(super) fn compare(
                 })
                 .collect();
         }
-        unread.extend(read_secrets([old, new], [&mut before, &mut after])?);
+        unread.extend(fill_in_patch_texts([old, new], [&mut before, &mut after])?);
         let is_restored = old.is_stored && assume_restored(&mut before, &after);
         let mut cluster = forecast(&before, &after);
         if is_restored {
             cluster.unknown.push("whether these patches and TalosStorages are the deleted ones, which the machines still run. Apply all of them at once, because the first one ends the hold".to_owned());
         }
-        let bundle = &last.spec.secrets_bundle_ref.name;
-        let is_compared = !old.is_stored
+        let bundle = &new_cluster.spec.secrets_bundle_ref.name;
+        let is_in_both_file_sets = !old.is_stored
             && old.objects.contains_key(&cluster_key)
             && new.objects.contains_key(&cluster_key);
-        if is_compared
-            && fingerprint(old, bundle, BUNDLE_KEY)? != fingerprint(new, bundle, BUNDLE_KEY)?
+        if is_in_both_file_sets
+            && secret_fingerprint(old, bundle, BUNDLE_KEY)?
+                != secret_fingerprint(new, bundle, BUNDLE_KEY)?
         {
             cluster.unknown.push(format!("whether Secret {bundle} still has the keys of the machines. Ichor never replaces their keys"));
         }
-        if !last.is_managed() {
+        if !new_cluster.is_managed() {
             report.notes.insert(format!(
                 "Ichor only watches cluster {name}, so it configures none of its machines"
             ));
@@ -96,35 +99,37 @@ pub(super) fn compare(
 
 /// Collects the approved machines, the patches and the TalosStorages of a cluster from `all`. If
 /// `all` lacks the TalosCluster itself, the result has no machines.
-fn side(
+fn collect_side(
     cluster: &TalosCluster,
     all: &Objects,
     is_from_git: impl Fn(&Value) -> bool,
 ) -> Result<Side> {
     let name = cluster.name_any();
-    let own = all
+    let cluster_objects = all
         .values()
         .filter(|object| cluster_of(object) == Some(&name));
-    let mut machines: Vec<TalosMachine> = of_kind(own.clone(), MACHINE)?;
+    let mut machines: Vec<TalosMachine> = of_kind(cluster_objects.clone(), MACHINE)?;
     let exists = all.contains_key(&(CLUSTER.to_owned(), name.clone()));
     machines.retain(|machine| exists && machine.is_approved());
-    let declared = own
+    let patches_and_storages = cluster_objects
         .clone()
         .filter(|object| object["kind"] == PATCH || object["kind"] == STORAGE);
     Ok(Side {
         cluster: cluster.clone(),
         machines,
-        patches: of_kind(own.clone(), PATCH)?,
-        storages: of_kind(own.clone(), STORAGE)?,
+        patches: of_kind(cluster_objects.clone(), PATCH)?,
+        storages: of_kind(cluster_objects.clone(), STORAGE)?,
         sealed: BTreeMap::new(),
         unlisted: BTreeSet::new(),
         declared: Count {
-            all: declared.clone().count(),
-            applied: declared
+            all: patches_and_storages.clone().count(),
+            applied: patches_and_storages
                 .clone()
                 .filter(|object| is_from_git(object) || was_applied(object))
                 .count(),
-            from_git: declared.filter(|object| is_from_git(object)).count(),
+            from_git: patches_and_storages
+                .filter(|object| is_from_git(object))
+                .count(),
             ..Count::default()
         },
     })
@@ -175,10 +180,10 @@ fn assume_running(before: &mut Side, after: &mut Side) {
 /// A Secret is read only if it is readable on every side that uses it. Otherwise, the commit would
 /// seem to add or remove its settings. A patch whose Secret is not read gets a fingerprint instead,
 /// which shows whether the Secret has changed.
-fn read_secrets([old, new]: [&State; 2], sides: [&mut Side; 2]) -> Result<BTreeSet<String>> {
+fn fill_in_patch_texts([old, new]: [&State; 2], sides: [&mut Side; 2]) -> Result<BTreeSet<String>> {
     // Returns the state in which a side finds a Secret. A stored Secret that the new files lack
     // stays as it is, so the new side finds it in the old state.
-    let holder = |is_new: bool, name: &str| {
+    let state_with_secret = |is_new: bool, name: &str| {
         let stays_stored =
             old.is_stored && !new.secrets.contains_key(name) && !new.sealed.contains_key(name);
         if is_new && !stays_stored { new } else { old }
@@ -198,7 +203,9 @@ fn read_secrets([old, new]: [&State; 2], sides: [&mut Side; 2]) -> Result<BTreeS
             .filter_map(|patch| Some(&patch.spec.secret_ref.as_ref()?.name));
         unread.extend(
             names
-                .filter(|name| is_stale(name) || !holder(is_new, name).secrets.contains_key(*name))
+                .filter(|name| {
+                    is_stale(name) || !state_with_secret(is_new, name).secrets.contains_key(*name)
+                })
                 .cloned(),
         );
     }
@@ -207,7 +214,7 @@ fn read_secrets([old, new]: [&State; 2], sides: [&mut Side; 2]) -> Result<BTreeS
             let Some(reference) = &patch.spec.secret_ref else {
                 continue;
             };
-            let state = holder(is_new, &reference.name);
+            let state = state_with_secret(is_new, &reference.name);
             // A missing key can be found even in an encrypted Secret, because SOPS encrypts only
             // the values.
             if is_new
@@ -225,11 +232,13 @@ fn read_secrets([old, new]: [&State; 2], sides: [&mut Side; 2]) -> Result<BTreeS
             if unread.contains(&reference.name) {
                 side.sealed.insert(
                     patch.name_any(),
-                    fingerprint(state, &reference.name, &reference.key)?,
+                    secret_fingerprint(state, &reference.name, &reference.key)?,
                 );
             } else {
-                let text =
-                    ichor_webhook::patch_text(reference, secret(state, &reference.name)?.as_ref());
+                let text = ichor_webhook::patch_text(
+                    reference,
+                    readable_secret(state, &reference.name)?.as_ref(),
+                );
                 patch.spec.patch = text.context(if is_new {
                     "in the new objects"
                 } else {
@@ -242,7 +251,7 @@ fn read_secrets([old, new]: [&State; 2], sides: [&mut Side; 2]) -> Result<BTreeS
 }
 
 /// Returns a readable Secret of a state, with its `stringData` merged into `data`.
-fn secret(state: &State, name: &str) -> Result<Option<Secret>> {
+fn readable_secret(state: &State, name: &str) -> Result<Option<Secret>> {
     let mut found = of_kind::<Secret>(state.secrets.get(name), "Secret")?.pop();
     found.iter_mut().for_each(merge_string_data);
     Ok(found)
@@ -250,8 +259,8 @@ fn secret(state: &State, name: &str) -> Result<Option<Secret>> {
 
 /// Returns a hash that changes when the value at `key` of a Secret changes. For an encrypted
 /// Secret, the ciphertext is hashed, which SOPS keeps when other values in the file are edited.
-fn fingerprint(state: &State, name: &str, key: &str) -> Result<String> {
-    let content = match (state.sealed.get(name), secret(state, name)?) {
+fn secret_fingerprint(state: &State, name: &str, key: &str) -> Result<String> {
+    let content = match (state.sealed.get(name), readable_secret(state, name)?) {
         (Some(sealed), _) => format!(
             "{} {} {}",
             sealed["data"][key], sealed["stringData"][key], sealed["spec"]

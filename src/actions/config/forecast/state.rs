@@ -42,13 +42,14 @@ pub struct State {
     pub(super) requests: Vec<Value>,
     /// See [`Loaded::opaque`](crate::actions::config::validate::Loaded::opaque).
     pub(super) opaque: BTreeMap<String, String>,
+    /// The files that Flux, Argo CD and Ichor would read differently.
     pub(super) disputes: Disputes,
     pub(super) notes: Vec<String>,
     /// Whether the objects come from an API server, and not from files.
     pub(super) is_stored: bool,
     /// Whether the objects may be everything that a GitOps tool applies. False if the user has
     /// named only single files.
-    pub(super) is_whole: bool,
+    pub(super) is_whole_folder: bool,
 }
 
 impl State {
@@ -57,7 +58,7 @@ impl State {
         let mut state = Self::of_files(&read_as_flux(paths)?, schemas, namespace)?;
         let secrets: Vec<&str> = state.objects.values().flat_map(secret_names).collect();
         state.disputes = Disputes::of(paths, namespace, &secrets)?;
-        state.is_whole = paths.iter().any(|path| !path.is_file());
+        state.is_whole_folder = paths.iter().any(|path| !path.is_file());
         Ok(state)
     }
 
@@ -72,7 +73,7 @@ impl State {
             ensure!(
                 own == namespace,
                 "{} is in namespace {own}, but Ichor reads only {namespace}; correct the object, or name Ichor's namespace with -n",
-                called(object)
+                display_name(object)
             );
         }
         let mut state = Self {
@@ -102,19 +103,21 @@ impl State {
     /// Adds a Secret, or an object that produces a Secret. Fails if a different readable Secret has
     /// the same name.
     fn add_secret(&mut self, secret: Value) -> Result<()> {
+        // An ExternalSecret may give the Secret that it produces another name than its own.
+        let (_, own_name) = key(&secret);
         let name = secret["spec"]["target"]["name"]
             .as_str()
-            .map_or_else(|| key(&secret).1, str::to_owned);
+            .map_or(own_name, str::to_owned);
         if secret["kind"] != "Secret" || secret.get("sops").is_some() {
             self.sealed.insert(name, secret);
             return Ok(());
         }
-        let first = self
+        let existing = self
             .secrets
             .entry(name.clone())
             .or_insert_with(|| secret.clone());
         ensure!(
-            *first == secret,
+            *existing == secret,
             "two different Secrets are named {name}; remove one"
         );
         Ok(())
@@ -178,7 +181,7 @@ impl State {
         ensure!(
             !self.objects.is_empty() || !self.requests.is_empty(),
             "the files in --objects have no object of Ichor; check the path or the pipe{}",
-            self.hints()
+            self.notes_as_lines()
         );
         Ok(())
     }
@@ -190,7 +193,7 @@ impl State {
     }
 
     /// Returns the notes as lines to append to an error message.
-    pub(super) fn hints(&self) -> String {
+    pub(super) fn notes_as_lines(&self) -> String {
         self.notes.iter().flat_map(|note| ["\n", note]).collect()
     }
 
@@ -204,7 +207,7 @@ impl State {
     ///
     /// Files lack the version contract that admission has set and the machine statuses that the
     /// controller has written, so both are estimated. Stored objects stay as they are.
-    pub(super) fn assume(&mut self, new: &Self, report: &mut Report) -> Result<()> {
+    pub(super) fn fill_in_assumptions(&mut self, new: &Self, report: &mut Report) -> Result<()> {
         if self.is_stored {
             let text = "the machines are healthy and run the stored objects, each file replaces a whole spec, and no secrets bundle changes";
             report.assumptions.push(text.to_owned());
@@ -221,12 +224,12 @@ impl State {
                 .filter(|object| cluster_of(object) == Some(&name))
             {
                 if object["kind"] == CLUSTER && cluster.spec.version_contract.is_none() {
-                    let named = new
+                    let new_contract = new
                         .objects
                         .get(&key(object))
                         .and_then(|file| file["spec"]["versionContract"].as_str());
                     object["spec"]["versionContract"] =
-                        json!(guess_contract(&cluster, named, report));
+                        json!(guess_contract(&cluster, new_contract, report));
                 }
                 if let Some(machine) = of_kind([&*object], MACHINE)?
                     .pop()
@@ -241,22 +244,22 @@ impl State {
 }
 
 /// Guesses the contract of a cluster whose old files name no contract, and reports the guess.
-/// `named` is the contract in the new files.
+/// `new_contract` is the contract in the new files.
 ///
 /// Admission has derived the real contract from the cluster's first Talos version, which the files
 /// may no longer show.
 fn guess_contract<'a>(
     cluster: &'a TalosCluster,
-    named: Option<&'a str>,
+    new_contract: Option<&'a str>,
     report: &mut Report,
 ) -> &'a str {
     let name = cluster.name_any();
     let newest = contract_of(&cluster.spec);
     let mut known = CONTRACTS.iter().copied();
     let contract = known
-        .find(|candidate| *candidate == newest || Some(*candidate) == named)
+        .find(|candidate| *candidate == newest || Some(*candidate) == new_contract)
         .unwrap_or(newest);
-    if named.is_some() {
+    if new_contract.is_some() {
         report.unknown.insert(format!("whether {name} has the contract {contract} today, because only the new files name one. Compare without --against"));
     } else {
         report.assumptions.push(format!("{name} has the contract {contract}; to be sure, copy spec.versionContract from the stored TalosCluster"));
@@ -272,7 +275,7 @@ pub(super) fn key(object: &Value) -> (String, String) {
 
 /// Describes an object for messages, by its kind and its name. For a machine, the host name is used
 /// if the spec has one.
-pub(super) fn called(object: &Value) -> String {
+pub(super) fn display_name(object: &Value) -> String {
     let (kind, name) = key(object);
     format!(
         "{kind} {}",

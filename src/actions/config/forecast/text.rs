@@ -14,16 +14,17 @@ const COMMENT_MAX: usize = 60_000;
 const PART_MAX: usize = 5_000;
 /// Maximum size in bytes of a line in a truncated comment.
 const LINE_MAX: usize = 1_000;
-const CUT: &str = "\nThis comment is cut. For the rest, run the command without `-o markdown`.\n";
+const TRUNCATION_NOTICE: &str =
+    "\nThis comment is cut. For the rest, run the command without `-o markdown`.\n";
 
 /// Returns the report for a terminal.
 pub fn text(report: &Report) -> String {
     let parts = [
-        verdicts(report),
-        machines(report),
-        acceptances(report),
-        remarks(report),
-        assumptions(report),
+        summaries(report),
+        machine_lines(report),
+        acceptance_lines(report),
+        remark_lines(report),
+        assumption_lines(report),
     ];
     paragraphs(&parts)
 }
@@ -33,15 +34,15 @@ pub fn text(report: &Report) -> String {
 /// Text from the files stays inside a code block, where it cannot become a link, a mention or HTML.
 /// Such text never fills a whole line, so it cannot close the code block either.
 pub fn markdown(report: &Report) -> String {
-    let mut headings: Vec<String> = verdicts(report)
+    let mut headings: Vec<String> = summaries(report)
         .iter()
         .map(|line| format!("### {}", line.replace('.', "&#46;")))
         .collect();
     let mut parts = [
-        machines(report),
-        acceptances(report),
-        remarks(report),
-        assumptions(report),
+        machine_lines(report),
+        acceptance_lines(report),
+        remark_lines(report),
+        assumption_lines(report),
     ];
     let write = |headings: &[String], parts: &[Vec<String>]| {
         format!(
@@ -55,16 +56,17 @@ pub fn markdown(report: &Report) -> String {
         return whole;
     }
     let [machines, others @ ..] = &mut parts;
-    cut(machines, COMMENT_MAX - 5 * PART_MAX);
+    // Reserve `PART_MAX` for the headings, for each of the three other parts, and for the frame.
+    truncate(machines, COMMENT_MAX - 5 * PART_MAX);
     others
         .iter_mut()
         .chain([&mut headings])
-        .for_each(|part| cut(part, PART_MAX));
-    write(&headings, &parts) + CUT
+        .for_each(|part| truncate(part, PART_MAX));
+    write(&headings, &parts) + TRUNCATION_NOTICE
 }
 
 /// Keeps the first lines that fit into `max` bytes, and adds a line that counts the dropped lines.
-fn cut(lines: &mut Vec<String>, max: usize) {
+fn truncate(lines: &mut Vec<String>, max: usize) {
     let count = lines.len();
     let mut size = 0;
     lines.retain_mut(|line| {
@@ -94,28 +96,28 @@ fn paragraphs(parts: &[Vec<String>]) -> String {
 }
 
 /// Returns a summary line for each cluster, or a single line if the commit would be rejected.
-fn verdicts(report: &Report) -> Vec<String> {
+fn summaries(report: &Report) -> Vec<String> {
     if !report.refused.is_empty() {
         return vec!["This commit would be refused".to_owned()];
     }
     report
         .clusters
         .iter()
-        .map(|cluster| verdict(cluster, report))
+        .map(|cluster| summary(cluster, report))
         .collect()
 }
 
-fn verdict(cluster: &Forecast, report: &Report) -> String {
+fn summary(cluster: &Forecast, report: &Report) -> String {
     let count = |test: fn(&Change) -> bool| {
         let groups = cluster.groups.iter().filter(|group| test(&group.change));
         groups.map(|group| group.machines.len()).sum()
     };
-    let counted = |count: usize, singular: &str, plural: &str| match count {
+    let count_with_words = |count: usize, singular: &str, plural: &str| match count {
         0 => None,
         1 => Some(format!("1 {singular}")),
         _ => Some(format!("{count} {plural}")),
     };
-    let all = format!(
+    let of_all_machines = format!(
         "of {} machine{}",
         cluster.machines,
         if cluster.machines == 1 { "" } else { "s" }
@@ -124,23 +126,23 @@ fn verdict(cluster: &Forecast, report: &Report) -> String {
         || !cluster.unknown.is_empty()
         || count(|change| !change.unknown.is_empty()) > 0;
     let parts = [
-        counted(
+        count_with_words(
             count(Change::is_certain),
-            &format!("{all} changes"),
-            &format!("{all} change"),
+            &format!("{of_all_machines} changes"),
+            &format!("{of_all_machines} change"),
         ),
-        counted(count(Change::reboots), "reboots", "reboot"),
-        counted(
+        count_with_words(count(Change::reboots), "reboots", "reboot"),
+        count_with_words(
             count(|change| !change.waits.is_empty()),
             "is held",
             "are held",
         ),
-        counted(
+        count_with_words(
             missing_acceptances(cluster).len(),
             "acceptance is missing",
             "acceptances are missing",
         ),
-        counted(
+        count_with_words(
             count(|change| change.error.is_some()),
             "machine cannot be compared",
             "machines cannot be compared",
@@ -156,7 +158,7 @@ fn verdict(cluster: &Forecast, report: &Report) -> String {
 }
 
 /// Returns the rejected updates, and then the changes of each group of machines.
-fn machines(report: &Report) -> Vec<String> {
+fn machine_lines(report: &Report) -> Vec<String> {
     let mut lines: Vec<String> = report
         .refused
         .iter()
@@ -179,15 +181,15 @@ fn machines(report: &Report) -> Vec<String> {
             lines.push(format!(
                 "{}{place}: {}",
                 names.join(", "),
-                heading(group, cluster)
+                group_heading(group, cluster)
             ));
             lines.extend(change.error.iter().map(|why| format!("  error: {why}")));
-            lines.extend(change.settings.iter().map(setting));
+            lines.extend(change.settings.iter().map(setting_line));
             lines.extend(
                 change
                     .upgrades
                     .iter()
-                    .flat_map(|planned| upgrade(planned, change, cluster)),
+                    .flat_map(|planned| upgrade_lines(planned, change, cluster)),
             );
             lines.extend(change.timing.iter().map(|text| format!("  when: {text}")));
             lines.extend(change.warnings.iter().map(|text| format!("  ! {text}")));
@@ -204,7 +206,7 @@ fn machines(report: &Report) -> Vec<String> {
 }
 
 /// Summarizes a group's change: whether its machines join or leave, reboot, or need an acceptance.
-fn heading(group: &Group, cluster: &Forecast) -> String {
+fn group_heading(group: &Group, cluster: &Forecast) -> String {
     let change = &group.change;
     let membership = match change.membership {
         Membership::Stays => None,
@@ -218,14 +220,15 @@ fn heading(group: &Group, cluster: &Forecast) -> String {
         Membership::Abandoned => Some("no longer managed, and left running"),
     };
     let mut rebooting = cluster.groups.iter().filter(|other| other.change.reboots());
-    let order = if group.machines.len() > 1 || rebooting.nth(1).is_some() {
+    let several_groups_reboot = rebooting.nth(1).is_some();
+    let order = if group.machines.len() > 1 || several_groups_reboot {
         ", one at a time"
     } else {
         ""
     };
     let effect = match change.reboot {
         _ if change.error.is_some() => Some("no configuration".to_owned()),
-        Reboot::Automatic => Some(format!("reboot{order}{}", window(cluster))),
+        Reboot::Automatic => Some(format!("reboot{order}{}", start_time_clause(cluster))),
         Reboot::Manual => Some("needs a reboot, which you must start".to_owned()),
         Reboot::Reinstall => Some("takes effect only after a wipe".to_owned()),
         Reboot::None if change.reboots() => Some(format!("reboot for the upgrade{order}")),
@@ -242,7 +245,7 @@ fn heading(group: &Group, cluster: &Forecast) -> String {
 }
 
 /// Returns the end of a sentence that says when automatic reboots and upgrades start.
-fn window(cluster: &Forecast) -> String {
+fn start_time_clause(cluster: &Forecast) -> String {
     match cluster.windows.as_slice() {
         [] => ", right after the merge".to_owned(),
         windows => format!(", in the window {}", windows.join(" or ")),
@@ -251,12 +254,12 @@ fn window(cluster: &Forecast) -> String {
 
 /// Returns the lines about an upgrade: its versions and start, image changes, warnings and release
 /// notes.
-fn upgrade(upgrade: &Upgrade, change: &Change, cluster: &Forecast) -> Vec<String> {
+fn upgrade_lines(upgrade: &Upgrade, change: &Change, cluster: &Forecast) -> Vec<String> {
     let Upgrade {
         product, old, new, ..
     } = upgrade;
     let start = if upgrade.automatic {
-        format!("starts by itself{}", window(cluster))
+        format!("starts by itself{}", start_time_clause(cluster))
     } else if !change.waits.is_empty() {
         "does not start".to_owned()
     } else {
@@ -290,7 +293,7 @@ fn upgrade(upgrade: &Upgrade, change: &Change, cluster: &Forecast) -> Vec<String
 }
 
 /// Returns the line about a setting that is added (`+`), removed (`-`) or changed (`~`).
-fn setting(setting: &Setting) -> String {
+fn setting_line(setting: &Setting) -> String {
     let value = |text: &str| match text {
         "" | "(present)" | Concealed::HIDDEN => String::new(),
         _ => format!(": {text}"),
@@ -325,7 +328,7 @@ fn missing_acceptances(cluster: &Forecast) -> BTreeSet<String> {
         .collect()
 }
 
-fn acceptances(report: &Report) -> Vec<String> {
+fn acceptance_lines(report: &Report) -> Vec<String> {
     let mut lines = Vec::new();
     for cluster in &report.clusters {
         let entries = missing_acceptances(cluster);
@@ -341,7 +344,7 @@ fn acceptances(report: &Report) -> Vec<String> {
 }
 
 /// Returns the lines about unknown effects, warnings and notes.
-fn remarks(report: &Report) -> Vec<String> {
+fn remark_lines(report: &Report) -> Vec<String> {
     let mut lines: Vec<String> = report
         .unknown
         .iter()
@@ -358,14 +361,14 @@ fn remarks(report: &Report) -> Vec<String> {
     lines.extend(
         report
             .warnings
-            .difference(&report.repeated)
+            .difference(&report.redundant_warnings)
             .map(|text| format!("warning: {text}")),
     );
     lines.extend(report.notes.iter().map(|text| format!("note: {text}")));
     lines
 }
 
-fn assumptions(report: &Report) -> Vec<String> {
+fn assumption_lines(report: &Report) -> Vec<String> {
     report
         .assumptions
         .iter()

@@ -2,7 +2,7 @@
 //! already had.
 
 use super::Report;
-use super::state::{MACHINE, called};
+use super::state::{MACHINE, display_name};
 use ichor_core::common::warning::{Warning, WarningKind};
 use ichor_webhook::DryRun;
 use serde_json::Value;
@@ -15,7 +15,7 @@ pub(super) struct Edited<'a> {
     pub(super) file: &'a Value,
     /// The warnings that this edit gets if it alone is applied to the old objects. `None` if
     /// admission then rejects the edit.
-    pub(super) alone: Option<Vec<Warning>>,
+    pub(super) standalone_warnings: Option<Vec<Warning>>,
 }
 
 /// The warnings of admission about the edited objects.
@@ -24,48 +24,49 @@ pub(super) struct Warnings {
     /// The warnings that the commit introduces, each with the name of its object.
     added: Vec<(String, Warning)>,
     /// The warnings that already applied before the commit, each with the name of its object.
-    known: Vec<(String, Warning)>,
-    /// The warnings of the pruned objects, computed on first use. They count as known for a new
-    /// object, which may be a pruned object under another name.
+    preexisting: Vec<(String, Warning)>,
+    /// The warnings of the pruned objects, computed on first use. They count as preexisting for a
+    /// new object, which may be a pruned object under another name.
     of_pruned: Option<Vec<Warning>>,
 }
 
 impl Warnings {
-    /// Sorts the warnings about an edit into added and known warnings. `texts` are the warnings
-    /// that the edit gets among the new objects. `before` runs admission against the old objects.
+    /// Sorts the warnings about an edit into added and preexisting warnings. `edit_warnings` are
+    /// those that the edit gets among the new objects. `before` runs admission against the old
+    /// objects.
     pub(super) async fn add(
         &mut self,
         edit: &Edited<'_>,
-        texts: &[Warning],
+        edit_warnings: &[Warning],
         before: &DryRun,
         pruned: &[&Value],
     ) {
-        if texts.is_empty() {
+        if edit_warnings.is_empty() {
             return;
         }
         if edit.stored.is_null() && self.of_pruned.is_none() {
-            self.of_pruned = Some(on_creation(before, pruned).await);
+            self.of_pruned = Some(warnings_on_creation(before, pruned).await);
         }
-        let mut known = if edit.stored.is_null() {
+        let mut preexisting = if edit.stored.is_null() {
             self.of_pruned.clone().unwrap_or_default()
         } else {
-            on_creation(before, &[edit.stored]).await
+            warnings_on_creation(before, &[edit.stored]).await
         };
         // Admission marks some problems as existing already. Trust that mark only in the check
         // against the old objects, because among the new objects, another edit of this commit may
         // have caused the problem. A machine that was not approved before is an exception: for that
         // machine, all problems of its patches are new.
         if edit.file["kind"] != MACHINE || edit.stored["spec"]["approval"] == "Approved" {
-            let alone = edit.alone.iter().flatten();
-            let confirmed = alone.filter(|old| {
+            let standalone_warnings = edit.standalone_warnings.iter().flatten();
+            let confirmed = standalone_warnings.filter(|old| {
                 matches!(old.kind, WarningKind::AsBefore | WarningKind::StillInvalid)
             });
-            known.extend(confirmed.cloned());
+            preexisting.extend(confirmed.cloned());
         }
-        for text in texts {
-            let line = (called(edit.file), text.clone());
-            if known.contains(text) {
-                self.known.push(line);
+        for text in edit_warnings {
+            let line = (display_name(edit.file), text.clone());
+            if preexisting.contains(text) {
+                self.preexisting.push(line);
             } else {
                 self.added.push(line);
             }
@@ -75,21 +76,21 @@ impl Warnings {
     /// Adds the warnings that the commit introduces to the report.
     ///
     /// The warning about Pods' access to the Talos API has the same text for all roles and
-    /// namespaces. So it is reported even if it is known, whenever the forecast adds or changes a
-    /// setting of that access.
+    /// namespaces. Wider access would thus look like a preexisting warning, so the warning is
+    /// reported whenever the forecast adds or changes a setting of that access.
     pub(super) fn report(self, report: &mut Report) {
         let groups = report.clusters.iter().flat_map(|cluster| &cluster.groups);
         let changes_access = groups
             .flat_map(|group| &group.change.settings)
             .any(|setting| setting.new.is_some() && setting.path.contains("TalosAPIAccess"));
-        let mut known = self.known;
-        known.retain(|(_, warning)| changes_access && warning.kind == WarningKind::ApiAccess);
-        for (object, warning) in self.added.into_iter().chain(known) {
+        let mut preexisting = self.preexisting;
+        preexisting.retain(|(_, warning)| changes_access && warning.kind == WarningKind::ApiAccess);
+        for (object, warning) in self.added.into_iter().chain(preexisting) {
             let line = format!("{object}: {warning}");
             let groups = report.clusters.iter().flat_map(|cluster| &cluster.groups);
             let mut errors = groups.filter_map(|group| group.change.error.as_deref());
             if errors.any(|error| error.ends_with(&warning.text)) {
-                report.repeated.insert(line.clone());
+                report.redundant_warnings.insert(line.clone());
             }
             report.warnings.insert(line);
         }
@@ -98,7 +99,7 @@ impl Warnings {
 
 /// Returns the warnings that existing objects would get if they were created now. A rejected object
 /// contributes none, so all warnings about its edit count as added.
-async fn on_creation(admission: &DryRun, objects: &[&Value]) -> Vec<Warning> {
+async fn warnings_on_creation(admission: &DryRun, objects: &[&Value]) -> Vec<Warning> {
     let mut warnings = Vec::new();
     for &object in objects {
         warnings.extend(

@@ -14,7 +14,7 @@ use kube::Client;
 const AT_ONCE: usize = 32;
 
 /// Returns a warning for each machine that would lose kernel arguments, or could not be read.
-pub(super) async fn command_lines(
+pub(super) async fn lost_argument_warnings(
     client: &Client,
     cluster: &TalosCluster,
     machines: &[TalosMachine],

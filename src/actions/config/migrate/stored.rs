@@ -1,6 +1,7 @@
-//! Migrates the stored TalosConfigPatches of a cluster to the new contract.
+//! Rewrites the TalosConfigPatches in the API server in the configuration format of [`CONTRACT`],
+//! and raises the cluster's `spec.versionContract` to match.
 
-use super::command_lines::command_lines;
+use super::command_lines::lost_argument_warnings;
 use crate::actions::api::cluster::find_cluster;
 use crate::actions::api::error::bounded;
 use crate::actions::api::object;
@@ -17,9 +18,15 @@ use serde_json::json;
 pub struct Stored {
     /// Each patch to write, with the stored patch that it replaces. New patches come first.
     patches: Vec<(TalosConfigPatch, Option<TalosConfigPatch>)>,
-    /// If the cluster gets the new contract, the cluster and the value for its
-    /// `spec.contractPatches`.
-    cluster: Option<(TalosCluster, usize)>,
+    /// `None` if the cluster keeps its contract.
+    contract_raise: Option<ContractRaise>,
+}
+
+/// The change that gives a TalosCluster the new contract.
+struct ContractRaise {
+    cluster: TalosCluster,
+    /// The value for `spec.contractPatches`.
+    patch_count: usize,
 }
 
 impl Stored {
@@ -34,10 +41,10 @@ impl Stored {
     ) -> Result<Self> {
         let cluster = find_cluster(client, namespace, Some(name)).await?;
         let objects = read_cluster(client, cluster).await?;
-        let mut readable = objects.patches.clone();
-        let unread = read_secrets(client, namespace, &mut readable).await?;
+        let mut patches_with_texts = objects.patches.clone();
+        let unread = read_secrets(client, namespace, &mut patches_with_texts).await?;
         report.notes.extend(unread.iter().map(ToString::to_string));
-        let labelled: Vec<_> = readable
+        let labelled: Vec<_> = patches_with_texts
             .into_iter()
             .map(|patch| (format!("TalosConfigPatch {}", patch.name_any()), patch))
             .collect();
@@ -50,7 +57,8 @@ impl Stored {
         };
         let plan = plan(&subject, options, report);
         if report.changes_command_line {
-            let compared = command_lines(client, &objects.cluster, &objects.machines, dialer);
+            let compared =
+                lost_argument_warnings(client, &objects.cluster, &objects.machines, dialer);
             report.warnings.extend(Box::pin(compared).await);
         }
         let added = plan.added.into_iter().map(|mut patch| {
@@ -68,9 +76,10 @@ impl Stored {
         });
         Ok(Self {
             patches: added.chain(changed).collect(),
-            cluster: plan
-                .raises_contract
-                .map(|patches| (objects.cluster, patches)),
+            contract_raise: plan.raises_contract.map(|patch_count| ContractRaise {
+                cluster: objects.cluster,
+                patch_count,
+            }),
         })
     }
 
@@ -79,10 +88,11 @@ impl Stored {
     /// The cluster is written last, so the machines keep their configuration until all patches are
     /// stored [contract-with-patches].
     pub async fn write(&self, client: &Client) -> Result<usize> {
+        let dry_run = true;
         for (patch, stored) in &self.patches {
             let tested = match stored {
-                Some(_) => merge_spec(client, patch, json!(patch.spec), true).await,
-                None => object::create(client, patch, true)
+                Some(_) => merge_spec(client, patch, json!(patch.spec), dry_run).await,
+                None => object::create(client, patch, dry_run)
                     .await
                     .map(drop)
                     .map_err(Into::into),
@@ -94,7 +104,7 @@ impl Stored {
                 )
             })?;
         }
-        let tested = self.raise_contract(client, true).await;
+        let tested = self.raise_contract(client, dry_run).await;
         tested.context("the new contract would be rejected; nothing was changed")?;
         let incomplete =
             "the move is incomplete, and machines keep their configuration; run the command again";
@@ -103,18 +113,23 @@ impl Stored {
                 .await
                 .context(incomplete)?;
         }
-        self.raise_contract(client, false)
+        let dry_run = false;
+        self.raise_contract(client, dry_run)
             .await
             .context(incomplete)?;
-        Ok(self.patches.len() + usize::from(self.cluster.is_some()))
+        Ok(self.patches.len() + usize::from(self.contract_raise.is_some()))
     }
 
     /// Sets the new contract in the TalosCluster, if the plan calls for that.
     async fn raise_contract(&self, client: &Client, dry_run: bool) -> Result<()> {
-        let Some((cluster, patches)) = &self.cluster else {
+        let Some(ContractRaise {
+            cluster,
+            patch_count,
+        }) = &self.contract_raise
+        else {
             return Ok(());
         };
-        let spec = json!({"versionContract": CONTRACT, "contractPatches": patches});
+        let spec = json!({"versionContract": CONTRACT, "contractPatches": patch_count});
         merge_spec(client, cluster, spec, dry_run).await
     }
 }

@@ -20,10 +20,10 @@ use serde_json::Value;
 
 /// The highest priority that a patch can have. A plain Talos patch gets this priority, so that it
 /// is applied after the stored patches.
-const LAST: i32 = 1000;
+const HIGHEST_PRIORITY: i32 = 1000;
 
 /// Maximum number of characters of a name that an error message quotes.
-const SHOWN: usize = 253;
+const QUOTED_NAME_MAX: usize = 253;
 
 /// Why a file with patches cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -87,7 +87,10 @@ pub fn parse_patches(
             .iter()
             .any(|earlier| earlier.name_any() == patch.name_any())
         {
-            return Err(PatchError::Twice(quoted(&patch.name_any(), SHOWN)));
+            return Err(PatchError::Twice(quoted(
+                &patch.name_any(),
+                QUOTED_NAME_MAX,
+            )));
         }
         patches.push(patch);
     }
@@ -151,23 +154,30 @@ fn decode(
     // Validate the name, because it becomes part of a request URL.
     if let Some(Err(defect)) = object["metadata"]["name"].as_str().map(names::object) {
         let defect = format!("metadata.name is {defect}");
-        return Err(PatchError::Invalid(quoted(&name, SHOWN), defect));
+        return Err(PatchError::Invalid(quoted(&name, QUOTED_NAME_MAX), defect));
     }
     if let Some(fields) = object.as_object_mut() {
         fields.retain(|field, _| !["apiVersion", "kind", "status"].contains(&field.as_str()));
     }
-    let blanks = blank::fields(&object["spec"]);
+    let blank_fields = blank::fields(&object["spec"]);
     let mut unknown = Vec::new();
-    let mut note =
-        |path: Path<'_>| unknown.push(format!("unknown field {}", quoted(&field(&path), SHOWN)));
+    let mut note_unknown = |path: Path<'_>| {
+        unknown.push(format!(
+            "unknown field {}",
+            quoted(&field_path(&path), QUOTED_NAME_MAX)
+        ));
+    };
     let decoded = serde_path_to_error::deserialize(serde_ignored::Deserializer::new(
         without_empty_metadata(object),
-        &mut note,
+        &mut note_unknown,
     ));
     // Report unknown fields before a decoding error. A misspelled field causes both, and the
     // misspelled name helps the user more.
     if !unknown.is_empty() {
-        return Err(PatchError::UnknownFields(quoted(&name, SHOWN), unknown));
+        return Err(PatchError::UnknownFields(
+            quoted(&name, QUOTED_NAME_MAX),
+            unknown,
+        ));
     }
     let stored_spec = stored
         .iter()
@@ -175,22 +185,26 @@ fn decode(
         .map(|patch| &patch.spec);
     let keeps_target =
         |patch: &TalosConfigPatch| stored_spec.is_some_and(|spec| spec.target == patch.spec.target);
-    if let Some(path) = blanks.iter().find(|path| blank::widens_target(path))
+    // A blank field in the target would make the patch apply to more machines than intended. It is
+    // accepted only if the stored patch already has the same target.
+    if let Some(path) = blank_fields.iter().find(|path| blank::widens_target(path))
         && !decoded.as_ref().is_ok_and(keeps_target)
     {
-        let defect = format!("{} {}", quoted(path, SHOWN), blank::WIDENS_TARGET);
-        return Err(PatchError::Invalid(quoted(&name, SHOWN), defect));
+        let defect = format!("{} {}", quoted(path, QUOTED_NAME_MAX), blank::WIDENS_TARGET);
+        return Err(PatchError::Invalid(quoted(&name, QUOTED_NAME_MAX), defect));
     }
-    let mut patch: TalosConfigPatch =
-        decoded.map_err(|error| PatchError::Invalid(quoted(&name, SHOWN), error.to_string()))?;
-    if patch.spec.patch.is_empty() == patch.spec.secret_ref.is_none() {
+    let mut patch: TalosConfigPatch = decoded
+        .map_err(|error| PatchError::Invalid(quoted(&name, QUOTED_NAME_MAX), error.to_string()))?;
+    let has_text = !patch.spec.patch.is_empty();
+    let has_secret = patch.spec.secret_ref.is_some();
+    if has_text == has_secret {
         let defect = "exactly one of spec.patch and spec.secretRef is required".to_owned();
-        return Err(PatchError::Invalid(quoted(&name, SHOWN), defect));
+        return Err(PatchError::Invalid(quoted(&name, QUOTED_NAME_MAX), defect));
     }
-    let known = Typos::of(stored_spec.map_or("", |spec| &spec.patch));
-    if let Some(typo) = Typos::of(&patch.spec.patch).first_added(&known) {
+    let stored_typos = Typos::of(stored_spec.map_or("", |spec| &spec.patch));
+    if let Some(typo) = Typos::of(&patch.spec.patch).first_added(&stored_typos) {
         let defect = format!("spec.patch: {typo}");
-        return Err(PatchError::Invalid(quoted(&name, SHOWN), defect));
+        return Err(PatchError::Invalid(quoted(&name, QUOTED_NAME_MAX), defect));
     }
     let given = patch.clone();
     patch.metadata = ObjectMeta {
@@ -198,13 +212,13 @@ fn decode(
         labels: patch.metadata.labels,
         ..ObjectMeta::default()
     };
-    copy_allowed(&given, &mut patch);
+    copy_allow_unknown(&given, &mut patch);
     Ok(patch)
 }
 
 /// Copies the [`ALLOW_UNKNOWN`] annotation, the only annotation that affects the meaning of a
 /// patch.
-pub(super) fn copy_allowed(from: &TalosConfigPatch, to: &mut TalosConfigPatch) {
+pub(super) fn copy_allow_unknown(from: &TalosConfigPatch, to: &mut TalosConfigPatch) {
     if let Some(names) = from.annotations().get(ALLOW_UNKNOWN) {
         to.annotations_mut()
             .insert(ALLOW_UNKNOWN.to_owned(), names.clone());
@@ -212,18 +226,18 @@ pub(super) fn copy_allowed(from: &TalosConfigPatch, to: &mut TalosConfigPatch) {
 }
 
 /// Writes the path of a field as Kubernetes does.
-fn field(path: &Path<'_>) -> String {
+fn field_path(path: &Path<'_>) -> String {
     match path {
         Path::Root => String::new(),
         Path::Map {
             parent: Path::Root,
             key,
         } => key.clone(),
-        Path::Map { parent, key } => format!("{}.{key}", field(parent)),
-        Path::Seq { parent, index } => format!("{}[{index}]", field(parent)),
+        Path::Map { parent, key } => format!("{}.{key}", field_path(parent)),
+        Path::Seq { parent, index } => format!("{}[{index}]", field_path(parent)),
         Path::Some { parent }
         | Path::NewtypeStruct { parent }
-        | Path::NewtypeVariant { parent } => field(parent),
+        | Path::NewtypeVariant { parent } => field_path(parent),
     }
 }
 
@@ -239,10 +253,10 @@ fn from_plain_text(
     machines: &[TalosMachine],
 ) -> TalosConfigPatch {
     let first_role = machines.first().and_then(|machine| machine.spec.role);
-    let is_common = machines
+    let have_same_role = machines
         .iter()
         .all(|machine| machine.spec.role == first_role);
-    let role = if is_common { first_role } else { None };
+    let role = if have_same_role { first_role } else { None };
     let only_machine = match machines {
         [machine] => vec![machine.name_any()],
         _ => Vec::new(),
@@ -254,7 +268,7 @@ fn from_plain_text(
             machines: only_machine,
             ..MachineTarget::default()
         }),
-        priority: LAST,
+        priority: HIGHEST_PRIORITY,
         contract: None,
         patch: text,
         secret_ref: None,
@@ -280,7 +294,7 @@ async fn dry_run(client: &Client, patch: &TalosConfigPatch) -> Result<(), Action
         return object::create(client, patch, true).await.map(drop);
     };
     stored.spec = patch.spec.clone();
-    copy_allowed(patch, &mut stored);
+    copy_allow_unknown(patch, &mut stored);
     let params = PostParams {
         dry_run: true,
         field_manager: Some(object::FIELD_MANAGER.to_owned()),

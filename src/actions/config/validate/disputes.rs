@@ -16,11 +16,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 
-const UNFOLLOWED: &str =
+const WHY_UNFOLLOWED: &str =
     "Ichor cannot follow the kustomization; compare the output of kubectl kustomize";
-const BROKEN: &str = "a kustomization does not build";
-const HIDDEN: &str = "Flux and Argo CD apply hidden files and folders, which Ichor skips";
-const IGNORED: &str = "a .sourceignore hides files only from Flux";
+const WHY_BROKEN: &str = "a kustomization does not build";
+const WHY_HIDDEN: &str = "Flux and Argo CD apply hidden files and folders, which Ichor skips";
+const WHY_IGNORED: &str = "a .sourceignore hides files only from Flux";
 
 /// The files of one side of a commit on which the tools disagree.
 #[derive(Default)]
@@ -51,13 +51,13 @@ struct Folder<'a> {
     selection: Selection,
     has_kustomization: bool,
     namespace: &'a str,
-    secrets: &'a [&'a str],
+    secret_names: &'a [&'a str],
 }
 
 impl Disputes {
     /// Finds the disputed files in the folders among `paths`. `namespace` is Ichor's namespace, and
-    /// `secrets` are the names of the Secrets that Ichor's objects refer to.
-    pub fn of(paths: &[PathBuf], namespace: &str, secrets: &[&str]) -> Result<Self> {
+    /// `secret_names` are the names of the Secrets that Ichor's objects refer to.
+    pub fn of(paths: &[PathBuf], namespace: &str, secret_names: &[&str]) -> Result<Self> {
         let mut disputes = Self::default();
         for root in paths.iter().filter(|path| path.is_dir()) {
             let folder = Folder {
@@ -65,7 +65,7 @@ impl Disputes {
                 selection: Selection::of(std::slice::from_ref(root))?,
                 has_kustomization: kustomization::find(root).is_some(),
                 namespace,
-                secrets,
+                secret_names,
             };
             disputes.needs_kustomize |= folder.has_kustomization;
             disputes.add_files(&folder)?;
@@ -87,7 +87,7 @@ impl Disputes {
         let mut lines = Vec::new();
         for (why, files) in changed {
             let names = listed(&Vec::from_iter(files));
-            lines.push(if why == BROKEN {
+            lines.push(if why == WHY_BROKEN {
                 format!("{why}, which affects {names}; see the notes")
             } else {
                 format!("the effect of {names}, because {why}")
@@ -105,18 +105,18 @@ impl Disputes {
     /// Adds the files of a folder on which the tools disagree.
     fn add_files(&mut self, folder: &Folder<'_>) -> Result<()> {
         let mut files = all_files(folder.root);
-        files.extend(folder.selection.beyond(&files));
+        files.extend(folder.selection.files_missing_from(&files));
         for file in files.iter().filter(|file| folder.may_be_applied(file)) {
             let text = text_of(file)?;
             let why = if is_kustomization(file) {
-                folder.about_kustomization(file)
+                folder.why_kustomization_is_disputed(file)
             } else if is_jsonnet(file) {
                 Some("only Argo CD evaluates Jsonnet")
             } else if folder.concerns_ichor(&text) {
                 self.sets_namespace |= folder.namespace_of(file).is_some();
                 self.needs_recursion |=
                     !folder.has_kustomization && file.parent() != Some(folder.root);
-                folder.about_objects(file, &text)
+                folder.why_manifest_is_disputed(file, &text)
             } else {
                 None
             };
@@ -132,11 +132,11 @@ impl Disputes {
     /// Ichor understands may have a different effect.
     fn add_unfollowed(&mut self, folder: &Folder<'_>) -> Result<()> {
         for kustomization in &folder.selection.unfollowed {
-            let mut noted = folder.selection.notes.iter();
-            let mut concerns_ichor = noted.any(|(path, _)| path == kustomization);
+            let mut notes = folder.selection.notes.iter();
+            let mut concerns_ichor = notes.any(|(path, _)| path == kustomization);
             let why = match kustomization::read(kustomization) {
-                Err(Obstacle::Broken(_)) => BROKEN,
-                Err(Obstacle::NeedsKustomize(_)) | Ok(_) => UNFOLLOWED,
+                Err(Obstacle::Broken(_)) => WHY_BROKEN,
+                Err(Obstacle::NeedsKustomize(_)) | Ok(_) => WHY_UNFOLLOWED,
             };
             let mut found = Vec::new();
             for file in inputs(kustomization) {
@@ -150,7 +150,7 @@ impl Disputes {
         }
         for (file, _) in &folder.selection.warnings {
             self.files
-                .insert(folder.dispute(BROKEN, file, &text_of(file)?));
+                .insert(folder.dispute(WHY_BROKEN, file, &text_of(file)?));
         }
         Ok(())
     }
@@ -168,21 +168,25 @@ impl Folder<'_> {
     fn concerns_ichor(&self, text: &str) -> bool {
         let has_secret = text.contains("Secret") || text.contains("secretGenerator");
         text.contains(GROUP)
-            || (has_secret && self.secrets.iter().any(|secret| text.contains(*secret)))
+            || (has_secret
+                && self
+                    .secret_names
+                    .iter()
+                    .any(|secret| text.contains(*secret)))
     }
 
     /// Returns why the tools disagree on a kustomization, if they do.
-    fn about_kustomization(&self, file: &Path) -> Option<&'static str> {
-        if !self.has_kustomization && self.hides(file) {
-            return Some(HIDDEN);
+    fn why_kustomization_is_disputed(&self, file: &Path) -> Option<&'static str> {
+        if !self.has_kustomization && self.is_hidden_below_root(file) {
+            return Some(WHY_HIDDEN);
         }
-        may_be_ignored(file).then_some(IGNORED)
+        may_be_ignored(file).then_some(WHY_IGNORED)
     }
 
     /// Returns why the tools disagree on a file with objects, if they do.
-    fn about_objects(&self, file: &Path, text: &str) -> Option<&'static str> {
+    fn why_manifest_is_disputed(&self, file: &Path, text: &str) -> Option<&'static str> {
         if may_be_ignored(file) {
-            Some(IGNORED)
+            Some(WHY_IGNORED)
         } else if file.is_symlink() {
             Some("Flux leaves symbolic links out of its copy of the repository")
         } else if self
@@ -198,16 +202,16 @@ impl Folder<'_> {
             // Both tools run kustomize, and read only what it lists.
             None
         } else {
-            self.about_search(file, text)
+            self.why_searched_file_is_disputed(file, text)
         }
     }
 
     /// Returns why the tools disagree on a file in a folder without a kustomization at its root.
     /// Each tool searches such a folder by its own rules.
-    fn about_search(&self, file: &Path, text: &str) -> Option<&'static str> {
+    fn why_searched_file_is_disputed(&self, file: &Path, text: &str) -> Option<&'static str> {
         let is_excluded = name(file).ends_with(".sops.yaml") && text.contains(GROUP);
-        if self.hides(file) {
-            Some(HIDDEN)
+        if self.is_hidden_below_root(file) {
+            Some(WHY_HIDDEN)
         } else if !self.selection.has(file) {
             Some("Argo CD ignores the kustomization of a subfolder")
         } else if !["yaml", "yml"].contains(&extension(file)) {
@@ -219,7 +223,7 @@ impl Folder<'_> {
         }
     }
 
-    fn hides(&self, file: &Path) -> bool {
+    fn is_hidden_below_root(&self, file: &Path) -> bool {
         self.relative(file).ancestors().any(is_hidden)
     }
 

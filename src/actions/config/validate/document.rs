@@ -48,7 +48,7 @@ impl Unreadable {
 impl Document {
     /// Returns the line of a field. If the field is absent, returns the line of its closest parent.
     pub(super) fn line(&self, path: &str) -> usize {
-        let mut path = dotted(path);
+        let mut path = position_key(path);
         loop {
             match (self.positions.get(&path), path.rfind('.')) {
                 (Some(position), _) => return position.line,
@@ -60,7 +60,7 @@ impl Document {
 
     /// Whether a field or any of its children contains a variable or a template.
     pub(super) fn has_template(&self, path: &str) -> bool {
-        let start = format!("{}.", dotted(path));
+        let start = format!("{}.", position_key(path));
         let mut templates = self
             .positions
             .iter()
@@ -70,7 +70,7 @@ impl Document {
 
     /// Converts a line number within `spec.patch` into a line number of the file. This is only
     /// possible if the patch is a literal block.
-    pub(super) fn line_of_patch(&self, line: usize) -> Option<usize> {
+    pub(super) fn file_line_of_patch_line(&self, line: usize) -> Option<usize> {
         let position = self.positions.get(".spec.patch")?;
         let lines = self.value["spec"]["patch"].as_str()?.lines().count();
         (position.is_literal && line <= lines + 1).then(|| position.line + line)
@@ -79,13 +79,14 @@ impl Document {
     /// Returns the line of the file that has a Talos field of `spec.patch`, such as
     /// `machine.time.servers`. Returns `None` unless exactly one document of the patch has the
     /// field.
-    pub(super) fn line_in_patch(&self, path: &str) -> Option<usize> {
-        let path = dotted(path);
-        let parts = split(self.value["spec"]["patch"].as_str()?);
-        let lines =
-            parts.filter_map(|(before, text)| Some(positions(text, before).get(&path)?.line));
+    pub(super) fn file_line_of_patch_field(&self, path: &str) -> Option<usize> {
+        let path = position_key(path);
+        let parts = split_yaml(self.value["spec"]["patch"].as_str()?);
+        let lines = parts.filter_map(|(preceding_lines, text)| {
+            Some(positions(text, preceding_lines).get(&path)?.line)
+        });
         let [line] = lines.collect::<Vec<_>>().try_into().ok()?;
-        self.line_of_patch(line)
+        self.file_line_of_patch_line(line)
     }
 
     /// Returns the items if the document is a List, and otherwise the document itself.
@@ -118,7 +119,7 @@ impl Document {
 }
 
 /// Converts a field path into a key of `positions`: `a[0].b` becomes `.a.0.b`.
-fn dotted(path: &str) -> String {
+fn position_key(path: &str) -> String {
     format!(".{}", path.replace('[', ".").replace(']', ""))
 }
 
@@ -130,8 +131,11 @@ fn dotted(path: &str) -> String {
 pub(super) fn read(text: &str) -> impl Iterator<Item = Result<Document, Unreadable>> {
     let (mut parts, lines, rest) = split_json(text);
     let mut after_json = None;
+    // After two or more JSON values, kubectl no longer falls back to YAML.
     if parts.len() < 2 {
-        parts.extend(split(rest).map(|(before, text)| (lines + before, text)));
+        parts.extend(
+            split_yaml(rest).map(|(preceding_lines, text)| (lines + preceding_lines, text)),
+        );
     } else if !rest.trim().is_empty() {
         let blank_lines = rest
             .lines()
@@ -141,24 +145,25 @@ pub(super) fn read(text: &str) -> impl Iterator<Item = Result<Document, Unreadab
         let why = "after two JSON objects in a row, kubectl reads only JSON; correct this one, or put --- between all objects";
         after_json = Some(Err(Unreadable::new(line, why)));
     }
-    let documents = parts
-        .into_iter()
-        .flat_map(|(before, text)| match parse(text, before) {
-            Ok(document) => document.items().into_iter().map(Ok).collect(),
-            Err(unreadable) => vec![Err(unreadable)],
-        });
+    let documents =
+        parts.into_iter().flat_map(
+            |(preceding_lines, text)| match parse(text, preceding_lines) {
+                Ok(document) => document.items().into_iter().map(Ok).collect(),
+                Err(unreadable) => vec![Err(unreadable)],
+            },
+        );
     documents.chain(after_json)
 }
 
-/// Parses one document. `before` is the number of lines that precede it in the file.
-fn parse(text: &str, before: usize) -> Result<Document, Unreadable> {
+/// Parses one document. `preceding_lines` is the number of lines that precede it in the file.
+fn parse(text: &str, preceding_lines: usize) -> Result<Document, Unreadable> {
     let value = serde_saphyr::from_str(text).map_err(|error| {
-        let (line, mut why) = explain(text, &error);
+        let (line, mut why) = describe_error(text, &error);
         let is_too_large = matches!(error.without_snippet(), serde_saphyr::Error::Budget { .. });
         if !is_too_large && is_template(text) {
             why = format!("{why}. {RENDER_FIRST}");
         }
-        let line = before + line;
+        let line = preceding_lines + line;
         Unreadable {
             line,
             why,
@@ -167,9 +172,9 @@ fn parse(text: &str, before: usize) -> Result<Document, Unreadable> {
     })?;
     if has_text_after_marker(text) {
         let why = "kubectl allows only a comment after ---; move the rest to the next line";
-        return Err(Unreadable::new(before + 1, why));
+        return Err(Unreadable::new(preceding_lines + 1, why));
     }
-    let positions = positions(text, before);
+    let positions = positions(text, preceding_lines);
     Ok(Document { value, positions })
 }
 
@@ -178,7 +183,7 @@ fn is_template(text: &str) -> bool {
 }
 
 /// Splits off the JSON values at the start of a file. Returns those values in the form of
-/// [`split`], the number of lines before the remaining text, and the remaining text.
+/// [`split_yaml`], the number of lines before the remaining text, and the remaining text.
 fn split_json(text: &str) -> (Vec<(usize, &str)>, usize, &str) {
     let mut parts = Vec::new();
     let mut lines = 0;
@@ -207,7 +212,7 @@ fn has_text_after_marker(document: &str) -> bool {
 
 /// Returns the line and the cause of a parse error. The parser's own message is not used, because
 /// it may quote a secret.
-fn explain(text: &str, error: &serde_saphyr::Error) -> (usize, String) {
+fn describe_error(text: &str, error: &serde_saphyr::Error) -> (usize, String) {
     if let Err(FileError::Pasted {
         line,
         cause,
@@ -237,7 +242,7 @@ fn explain(text: &str, error: &serde_saphyr::Error) -> (usize, String) {
 }
 
 /// Returns the text of each document, with the number of lines before it.
-fn split(text: &str) -> impl Iterator<Item = (usize, &str)> {
+fn split_yaml(text: &str) -> impl Iterator<Item = (usize, &str)> {
     let is_marker = |at: &usize| {
         text.get(at + 3..)
             .is_some_and(|rest| rest.starts_with([' ', '\t', '\n']))
@@ -247,33 +252,33 @@ fn split(text: &str) -> impl Iterator<Item = (usize, &str)> {
         .map(|(at, _)| at + 1)
         .filter(is_marker);
     let mut start = 0;
-    let mut before = 0;
+    let mut preceding_lines = 0;
     starts.chain([text.len()]).map(move |end| {
         let document = &text[start..end];
-        let lines_before = before;
+        let document_offset = preceding_lines;
         start = end;
-        before += document.matches('\n').count();
-        (lines_before, document)
+        preceding_lines += document.matches('\n').count();
+        (document_offset, document)
     })
 }
 
 /// What the parser expects next in a list or a map.
-enum Next {
+enum Expected {
     Item(usize),
     Key,
     Value(String),
 }
 
-/// Returns the position of every field and list item of a document, by its path. `before` is the
-/// number of lines that precede the document in the file.
-fn positions(text: &str, before: usize) -> HashMap<String, Position> {
+/// Returns the position of every field and list item of a document, by its path. `preceding_lines`
+/// is the number of lines that precede the document in the file.
+fn positions(text: &str, preceding_lines: usize) -> HashMap<String, Position> {
     let mut positions = HashMap::new();
     // The maps and lists that enclose the current event, each with its path. The innermost is last.
-    let mut open: Vec<(String, Next)> = Vec::new();
+    let mut open: Vec<(String, Expected)> = Vec::new();
     for (event, span) in Parser::new_from_str(text).map_while(Result::ok) {
-        let inner = match event {
-            Event::MappingStart(..) => Some(Next::Key),
-            Event::SequenceStart(..) => Some(Next::Item(0)),
+        let opened = match event {
+            Event::MappingStart(..) => Some(Expected::Key),
+            Event::SequenceStart(..) => Some(Expected::Item(0)),
             Event::Scalar(..) | Event::Alias(_) => None,
             Event::MappingEnd | Event::SequenceEnd => {
                 open.pop();
@@ -282,18 +287,18 @@ fn positions(text: &str, before: usize) -> HashMap<String, Position> {
             _ => continue,
         };
         let path = open.last_mut().map_or_else(String::new, |(outer, next)| {
-            let (name, then) = match (&*next, &event) {
-                (Next::Item(index), _) => (index.to_string(), Next::Item(index + 1)),
-                (Next::Key, Event::Scalar(key, ..)) => {
-                    (key.to_string(), Next::Value(key.to_string()))
+            let (name, following) = match (&*next, &event) {
+                (Expected::Item(index), _) => (index.to_string(), Expected::Item(index + 1)),
+                (Expected::Key, Event::Scalar(key, ..)) => {
+                    (key.to_string(), Expected::Value(key.to_string()))
                 }
-                (Next::Key, _) => (String::new(), Next::Value(String::new())),
-                (Next::Value(key), _) => (key.clone(), Next::Key),
+                (Expected::Key, _) => (String::new(), Expected::Value(String::new())),
+                (Expected::Value(key), _) => (key.clone(), Expected::Key),
             };
-            *next = then;
+            *next = following;
             format!("{outer}.{name}")
         });
-        let line = before + span.start.line();
+        let line = preceding_lines + span.start.line();
         let position = positions.entry(path.clone()).or_insert(Position {
             line,
             is_literal: false,
@@ -301,7 +306,7 @@ fn positions(text: &str, before: usize) -> HashMap<String, Position> {
         });
         position.is_literal = matches!(event, Event::Scalar(_, ScalarStyle::Literal, ..));
         position.is_template = matches!(&event, Event::Scalar(text, ..) if is_template(text));
-        if let Some(next) = inner {
+        if let Some(next) = opened {
             open.push((path, next));
         }
     }

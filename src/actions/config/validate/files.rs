@@ -1,7 +1,7 @@
 //! Finds and reads the files that `ichor config validate` checks.
 
 use super::kustomization::CommonMetadata;
-use super::paths::{canonical, has_extension, has_objects, is_hidden};
+use super::paths::{canonical, has_manifest_extension, is_hidden, is_visible_manifest};
 use super::report::{Problem, Severity};
 use super::selection::Selection;
 use super::skipped;
@@ -19,7 +19,9 @@ use walkdir::{DirEntry, WalkDir};
 const FILES_MAX: usize = 20_000;
 /// Maximum size in bytes of a file that is not checked, but is still searched for secrets and for
 /// Ichor's objects.
-const OTHER_BYTES_MAX: u64 = 1 << 20;
+const UNCHECKED_BYTES_MAX: u64 = 1 << 20;
+/// Number of bytes that are read at once when a large file is searched.
+const CHUNK_BYTES: u64 = 1 << 20;
 
 /// A file to check.
 #[derive(Debug)]
@@ -66,9 +68,9 @@ pub fn read(paths: &[PathBuf]) -> Result<Vec<Source>> {
 /// Reads the files among `paths`, and the YAML and JSON files in the folders among them. Hidden
 /// folders are skipped. Any other entry of a folder is returned only if it needs a warning.
 pub fn read_as_flux(paths: &[PathBuf]) -> Result<Vec<Source>> {
-    let (mut files, others) = find_files(paths)?;
+    let (mut files, other_entries) = find_files(paths)?;
     let selection = Selection::of(paths)?;
-    files.extend(selection.beyond(&files));
+    files.extend(selection.files_missing_from(&files));
     let seen = files.iter().map(|path| canonical(path)).collect();
     let mut sources = Vec::new();
     for path in &files {
@@ -82,7 +84,11 @@ pub fn read_as_flux(paths: &[PathBuf]) -> Result<Vec<Source>> {
     for (path, problem) in selection.notes.into_iter().chain(selection.warnings) {
         sources.push(source(&path, Err(problem)));
     }
-    sources.extend(others.iter().filter_map(|path| inspect_other(path, &seen)));
+    sources.extend(
+        other_entries
+            .iter()
+            .filter_map(|path| warn_about_unchecked_entry(path, &seen)),
+    );
     Ok(sources)
 }
 
@@ -90,7 +96,7 @@ pub fn read_as_flux(paths: &[PathBuf]) -> Result<Vec<Source>> {
 /// JSON files in the folders, without duplicates. The second has all other entries of the folders.
 pub fn find_files(paths: &[PathBuf]) -> Result<(Vec<PathBuf>, Vec<PathBuf>)> {
     let mut files = Vec::new();
-    let mut others = Vec::new();
+    let mut other_entries = Vec::new();
     for path in paths {
         if !path.is_dir() {
             files.push(path.clone());
@@ -98,10 +104,10 @@ pub fn find_files(paths: &[PathBuf]) -> Result<(Vec<PathBuf>, Vec<PathBuf>)> {
         }
         for entry in walk(WalkDir::new(path)) {
             let path = entry?.into_path();
-            if has_objects(&path) {
+            if is_visible_manifest(&path) {
                 files.push(path);
             } else {
-                others.push(path);
+                other_entries.push(path);
             }
             ensure!(
                 files.len() <= FILES_MAX,
@@ -111,7 +117,7 @@ pub fn find_files(paths: &[PathBuf]) -> Result<(Vec<PathBuf>, Vec<PathBuf>)> {
     }
     let mut seen = HashSet::new();
     files.retain(|path| seen.insert(canonical(path)));
-    Ok((files, others))
+    Ok((files, other_entries))
 }
 
 /// The end of a message about a file with objects that its kustomization does not list.
@@ -120,12 +126,12 @@ pub const UNLISTED: &str = "is left out, because the resources of its kustomizat
 /// The end of a message about a file that SOPS has encrypted.
 pub const ENCRYPTED: &str = "is encrypted with SOPS; if it has a patch, decrypt it first";
 
-/// Returns a message for each entry of `others` that may hold Talos patches but is not read: a
+/// Returns a message for each of `other_entries` that may hold Talos patches but is not read: a
 /// template, a broken link, or a link to a folder with further files. The arguments are the two
 /// results of [`find_files`].
-pub fn unread_patches(files: &[PathBuf], others: &[PathBuf]) -> Vec<String> {
+pub fn unread_patches(files: &[PathBuf], other_entries: &[PathBuf]) -> Vec<String> {
     let read: HashSet<PathBuf> = files.iter().map(|path| canonical(path)).collect();
-    let unread = others
+    let unread = other_entries
         .iter()
         .filter(|path| !is_hidden(path))
         .filter_map(|path| {
@@ -134,9 +140,11 @@ pub fn unread_patches(files: &[PathBuf], others: &[PathBuf]) -> Vec<String> {
             } else if is_template(path) {
                 "is a template; render it to a file whose name ends with .yaml"
             } else if path.is_symlink() && path.is_dir() {
-                // An entry that cannot be listed counts as missed, because it may hold patches.
-                let mut behind = walk(WalkDir::new(path).follow_links(true));
-                if behind.all(|entry| entry.is_ok_and(|found| !is_missed(found.path(), &read))) {
+                // An entry that cannot be listed counts as unread, because it may hold patches.
+                let mut linked_entries = walk(WalkDir::new(path).follow_links(true));
+                if linked_entries
+                    .all(|entry| entry.is_ok_and(|found| !is_unread_manifest(found.path(), &read)))
+                {
                     return None;
                 }
                 "is a link to a folder, which is not followed; name that folder itself"
@@ -153,23 +161,26 @@ pub fn unread_patches(files: &[PathBuf], others: &[PathBuf]) -> Vec<String> {
 
 /// Returns the paths of the files that [`unread_patches`] warns about, and of the hidden YAML and
 /// JSON files.
-pub fn unread_files(files: &[PathBuf], others: &[PathBuf]) -> Vec<PathBuf> {
+pub fn unread_files(files: &[PathBuf], other_entries: &[PathBuf]) -> Vec<PathBuf> {
     let read: HashSet<PathBuf> = files.iter().map(|file| canonical(file)).collect();
     // Hidden files matter, because Flux applies them although Ichor skips them.
-    let (hidden, visible): (Vec<_>, Vec<_>) = others.iter().partition(|path| is_hidden(path));
+    let (hidden, visible): (Vec<_>, Vec<_>) =
+        other_entries.iter().partition(|path| is_hidden(path));
     let entries = visible
         .into_iter()
         .filter(|path| path.is_symlink() || !path.is_dir())
         .flat_map(|path| walk(WalkDir::new(path).follow_links(true)).flatten());
-    let hidden = hidden.into_iter().filter(|path| has_extension(path));
+    let hidden = hidden
+        .into_iter()
+        .filter(|path| has_manifest_extension(path));
     let paths = entries.map(DirEntry::into_path);
-    let missed = paths.filter(|path| is_missed(path, &read));
+    let missed = paths.filter(|path| is_unread_manifest(path, &read));
     missed.chain(hidden.cloned()).collect()
 }
 
 /// Whether a path is a template, or a YAML or JSON file that is not among the `read` files.
-fn is_missed(path: &Path, read: &HashSet<PathBuf>) -> bool {
-    is_template(path) || (has_objects(path) && !read.contains(&canonical(path)))
+fn is_unread_manifest(path: &Path, read: &HashSet<PathBuf>) -> bool {
+    is_template(path) || (is_visible_manifest(path) && !read.contains(&canonical(path)))
 }
 
 fn is_template(path: &Path) -> bool {
@@ -211,14 +222,14 @@ fn read_text(path: &Path) -> io::Result<Result<String, Problem>> {
         FileError::NotText { line } => line,
         _ => 1,
     };
-    let is_own = match error {
+    let may_have_ichor_objects = match error {
         FileError::TooLarge => is_standard_input(path) || mentions_group(File::open(path)?)?,
         _ => mentions_group(bytes.as_slice())?,
     };
-    if is_own {
+    if may_have_ichor_objects {
         return Ok(Err(Problem::new(Severity::Error, line, error.to_string())));
     }
-    if bytes.len() as u64 <= OTHER_BYTES_MAX
+    if bytes.len() as u64 <= UNCHECKED_BYTES_MAX
         && let Some(problem) = skipped::find_secret(&String::from_utf8_lossy(&bytes))
     {
         return Ok(Err(problem));
@@ -230,11 +241,12 @@ fn read_text(path: &Path) -> io::Result<Result<String, Problem>> {
 /// so that the group is found in UTF-16 as well.
 fn mentions_group(mut file: impl Read) -> io::Result<bool> {
     let mut window = Vec::new();
-    while file.by_ref().take(1 << 20).read_to_end(&mut window)? > 0 {
+    while file.by_ref().take(CHUNK_BYTES).read_to_end(&mut window)? > 0 {
         window.retain(|byte| *byte != 0);
         if String::from_utf8_lossy(&window).contains(GROUP) {
             return Ok(true);
         }
+        // Keep the end of the chunk, because the name of the group may continue in the next one.
         window.drain(..window.len().saturating_sub(GROUP.len()));
     }
     Ok(false)
@@ -243,7 +255,7 @@ fn mentions_group(mut file: impl Read) -> io::Result<bool> {
 /// Returns a warning about a folder entry that is not checked, if it needs one: a broken link, a
 /// link to unchecked files, or a file with a secret or an object of Ichor. `checked` has the
 /// canonical paths of the checked files.
-fn inspect_other(path: &Path, checked: &HashSet<PathBuf>) -> Option<Source> {
+fn warn_about_unchecked_entry(path: &Path, checked: &HashSet<PathBuf>) -> Option<Source> {
     let warn =
         |path: &Path, text: &str| source(path, Err(Problem::new(Severity::Warning, 1, text)));
     let Ok(metadata) = fs::metadata(path) else {
@@ -255,14 +267,16 @@ fn inspect_other(path: &Path, checked: &HashSet<PathBuf>) -> Option<Source> {
         let first = walk(WalkDir::new(path).follow_links(true))
             .flatten()
             .map(DirEntry::into_path)
-            .find(|file| has_objects(file) && !checked.contains(&canonical(file)))?;
+            .find(|file| is_visible_manifest(file) && !checked.contains(&canonical(file)))?;
         let text = format!(
             "this file is not checked, because kubectl does not follow the link {}; add that folder to the paths",
             name(path)
         );
         return Some(warn(&first, &text));
     }
-    if !metadata.is_file() || metadata.len() > OTHER_BYTES_MAX || checked.contains(&canonical(path))
+    if !metadata.is_file()
+        || metadata.len() > UNCHECKED_BYTES_MAX
+        || checked.contains(&canonical(path))
     {
         return None;
     }

@@ -12,14 +12,16 @@ use serde_json::{Map, Value};
 use std::collections::{BTreeMap, HashSet};
 use std::path::{Path, PathBuf};
 
-const NAMES: [&str; 3] = ["kustomization.yaml", "kustomization.yml", "Kustomization"];
+const FILE_NAMES: [&str; 3] = ["kustomization.yaml", "kustomization.yml", "Kustomization"];
 /// The fields of a kustomization that Ichor follows, or that cannot affect a machine.
-const PLAIN: &str = "apiVersion buildMetadata commonAnnotations commonLabels kind labels metadata namespace resources sortOptions";
+const SUPPORTED_FIELDS: &str = "apiVersion buildMetadata commonAnnotations commonLabels kind labels metadata namespace resources sortOptions";
 /// The other fields that kustomize knows (`api/types/kustomization.go`). Kustomize accepts them in
 /// any letter case.
-const OTHERS: &str = "bases components configMapGenerator configurations crds generatorOptions generators helmChartInflationGenerator \
+const UNSUPPORTED_FIELDS: &str = "bases components configMapGenerator configurations crds generatorOptions generators helmChartInflationGenerator \
     helmCharts helmGlobals imageTags images namePrefix nameSuffix openapi patches patchesJson6902 patchesStrategicMerge replacements \
     replicas secretGenerator transformers validators vars";
+/// Maximum number of characters of a field name that a message quotes.
+const QUOTED_FIELD_MAX: usize = 32;
 /// The start of the `apiVersion` of a Flux Kustomization. Such an object applies a further folder,
 /// which no `resources` list names.
 const FLUX_KUSTOMIZATION: &str = "kustomize.toolkit.fluxcd.io/v";
@@ -52,7 +54,7 @@ pub struct CommonMetadata {
 
 impl CommonMetadata {
     /// Adds the values of an outer kustomization, which take precedence.
-    pub(super) fn within(mut self, outer: &Self) -> Self {
+    pub(super) fn overridden_by(mut self, outer: &Self) -> Self {
         self.namespace = outer.namespace.clone().or(self.namespace);
         self.labels.extend(outer.labels.clone());
         self.annotations.extend(outer.annotations.clone());
@@ -78,11 +80,11 @@ impl CommonMetadata {
 
 /// Returns the kustomization of a folder.
 pub(super) fn find(folder: &Path) -> Option<PathBuf> {
-    all_in(folder).into_iter().next()
+    kustomizations_in(folder).into_iter().next()
 }
 
 pub(super) fn is_kustomization(path: &Path) -> bool {
-    NAMES.iter().any(|name| path.ends_with(name))
+    FILE_NAMES.iter().any(|name| path.ends_with(name))
 }
 
 /// Reads the kustomization in this file.
@@ -96,8 +98,11 @@ pub(super) fn read(path: &Path) -> Result<Kustomization, Obstacle> {
         if value.is_null() {
             continue;
         }
-        if !PLAIN.split(' ').any(|plain| plain == field) {
-            return unfollowed(&format!("has the field {}", quoted(&field, 32)));
+        if !SUPPORTED_FIELDS.split(' ').any(|plain| plain == field) {
+            return unfollowed(&format!(
+                "has the field {}",
+                quoted(&field, QUOTED_FIELD_MAX)
+            ));
         }
         is_empty &= field == "apiVersion" || field == "kind";
     }
@@ -110,7 +115,7 @@ pub(super) fn read(path: &Path) -> Result<Kustomization, Obstacle> {
     }
     labels.extend(pairs(&content["commonLabels"]));
     let mut resources = Vec::new();
-    for entry in texts(&content["resources"]) {
+    for entry in all_strings(&content["resources"]) {
         let resource = folder.join(entry);
         if !resource.exists() {
             return unfollowed("has a resource that is no local file or kustomization");
@@ -145,14 +150,14 @@ pub(super) fn resource_problem(kustomization: &Path, resource: &Path) -> Option<
     if !resource.is_file() {
         return None;
     }
-    let line = line_of_no_resource(resource)?;
+    let line = line_of_invalid_resource(resource)?;
     Some(format!(
         "the document at {name}:{line} lacks kind or metadata.name"
     ))
 }
 
 /// Returns the line of the first document in a file that kustomize does not accept.
-pub(super) fn line_of_no_resource(path: &Path) -> Option<usize> {
+pub(super) fn line_of_invalid_resource(path: &Path) -> Option<usize> {
     let text = file::read(path).ok()?;
     let mut documents = document::read(&text).flatten();
     let wrong = documents.find(|document| !is_resource(&document.value))?;
@@ -171,7 +176,7 @@ pub(super) fn named_files(kustomization: &Path) -> Vec<PathBuf> {
         if is_kustomization(&path)
             && let Ok(content) = parse(&path)
         {
-            let entries = texts(&content).into_iter().map(without_key);
+            let entries = all_strings(&content).into_iter().map(generator_path);
             for entry in entries.filter(|entry| Path::new(entry).is_relative()) {
                 let named = path.with_file_name(entry);
                 pending.push(find(&named).unwrap_or(named));
@@ -184,8 +189,8 @@ pub(super) fn named_files(kustomization: &Path) -> Vec<PathBuf> {
 }
 
 /// Returns all kustomization files of a folder. Kustomize fails if there is more than one.
-fn all_in(folder: &Path) -> Vec<PathBuf> {
-    let paths = NAMES.iter().map(|name| folder.join(name));
+fn kustomizations_in(folder: &Path) -> Vec<PathBuf> {
+    let paths = FILE_NAMES.iter().map(|name| folder.join(name));
     paths.filter(|path| path.is_file()).collect()
 }
 
@@ -203,13 +208,18 @@ fn parse(path: &Path) -> Result<Value, String> {
 
 /// Checks a kustomization for the common mistakes that make kustomize fail.
 fn check(folder: &Path, content: &Value) -> Result<(), String> {
-    if all_in(folder).len() > 1 {
+    if kustomizations_in(folder).len() > 1 {
         return Err("its folder has a second one".to_owned());
     }
     for field in pairs(content).keys() {
-        let mut known = PLAIN.split(' ').chain(OTHERS.split(' '));
+        let mut known = SUPPORTED_FIELDS
+            .split(' ')
+            .chain(UNSUPPORTED_FIELDS.split(' '));
         if !known.any(|name| name.eq_ignore_ascii_case(field)) {
-            return Err(format!("the field {} is unknown", quoted(field, 32)));
+            return Err(format!(
+                "the field {} is unknown",
+                quoted(field, QUOTED_FIELD_MAX)
+            ));
         }
     }
     check_type(content)?;
@@ -221,13 +231,13 @@ fn check(folder: &Path, content: &Value) -> Result<(), String> {
     let mut seen = HashSet::new();
     for entry in items(&content["resources"]) {
         let entry = entry.as_str().ok_or("a resource is not a path")?;
-        if !is_remote(entry) && !seen.insert(canonical(&folder.join(entry))) {
+        if !is_remote_or_inline(entry) && !seen.insert(canonical(&folder.join(entry))) {
             return Err(format!("it lists {entry} twice"));
         }
     }
     for entry in required_paths(content) {
         let path = folder.join(entry);
-        if !path.exists() && !is_remote(entry) {
+        if !path.exists() && !is_remote_or_inline(entry) {
             return Err(format!("{entry} is missing"));
         }
         if path.is_dir() && find(&path).is_none() {
@@ -268,7 +278,7 @@ fn is_resource(value: &Value) -> bool {
 fn required_paths(content: &Value) -> Vec<&str> {
     let mut paths = Vec::new();
     for field in ["resources", "bases", "components", "patchesStrategicMerge"] {
-        paths.extend(texts(&content[field]));
+        paths.extend(all_strings(&content[field]));
     }
     for field in [
         "patches",
@@ -278,9 +288,9 @@ fn required_paths(content: &Value) -> Vec<&str> {
         "secretGenerator",
     ] {
         for entry in items(&content[field]) {
-            paths.extend(texts(&entry["path"]));
-            paths.extend(texts(&entry["envs"]));
-            paths.extend(texts(&entry["files"]).into_iter().map(without_key));
+            paths.extend(all_strings(&entry["path"]));
+            paths.extend(all_strings(&entry["envs"]));
+            paths.extend(all_strings(&entry["files"]).into_iter().map(generator_path));
         }
     }
     paths
@@ -288,12 +298,12 @@ fn required_paths(content: &Value) -> Vec<&str> {
 
 /// Whether an entry is a remote address or inline YAML, and not a local path. Messages must not
 /// quote such an entry, because it may contain a token.
-fn is_remote(entry: &str) -> bool {
+fn is_remote_or_inline(entry: &str) -> bool {
     entry.contains([':', '@', '?']) || entry.starts_with("github.com/")
 }
 
 /// Returns the path in a generator's file entry, which has the form `PATH` or `KEY=PATH`.
-fn without_key(entry: &str) -> &str {
+fn generator_path(entry: &str) -> &str {
     entry.split_once('=').map_or(entry, |(_, path)| path)
 }
 
@@ -306,11 +316,11 @@ fn pairs(map: &Value) -> Map<String, Value> {
 }
 
 /// Returns all strings in a value, at any depth. The parser's depth limit bounds the recursion.
-fn texts(value: &Value) -> Vec<&str> {
+fn all_strings(value: &Value) -> Vec<&str> {
     match value {
         Value::String(text) => vec![text.as_str()],
-        Value::Array(list) => list.iter().flat_map(texts).collect(),
-        Value::Object(fields) => fields.values().flat_map(texts).collect(),
+        Value::Array(list) => list.iter().flat_map(all_strings).collect(),
+        Value::Object(fields) => fields.values().flat_map(all_strings).collect(),
         Value::Null | Value::Bool(_) | Value::Number(_) => Vec::new(),
     }
 }

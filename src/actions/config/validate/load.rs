@@ -3,7 +3,8 @@
 
 use super::report::{Finding, Object, Report, Severity};
 use super::{
-    OBJECTS_MAX, REQUESTS, Source, check_alone, document, find_objects, is_first, skipped,
+    OBJECTS_MAX, REQUEST_KINDS, Source, check_schema_and_git_fields, document, find_objects,
+    register_unique_name, skipped,
 };
 use crate::actions::api::bundle::merge_string_data;
 use anyhow::{Result, ensure};
@@ -17,7 +18,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 const ERRORS_MAX: usize = 8;
 
 /// The fields that name a Secret with keys or a patch.
-const SECRET_NAMES: [&str; 6] = [
+const SECRET_NAME_POINTERS: [&str; 6] = [
     "/spec/secretRef/name",
     "/spec/secretsBundleRef/name",
     "/status/rotatedCAs/kubernetes/previousSecret",
@@ -28,7 +29,7 @@ const SECRET_NAMES: [&str; 6] = [
 
 /// Returns the names of the Secrets in which an object keeps its keys or its patch.
 pub fn secret_names(object: &Value) -> impl Iterator<Item = &str> {
-    SECRET_NAMES
+    SECRET_NAME_POINTERS
         .iter()
         .filter_map(|pointer| object.pointer(pointer)?.as_str())
 }
@@ -61,12 +62,12 @@ pub fn load(sources: &[Source], namespace: &str) -> Result<Loaded> {
 
 /// Loads Ichor's objects like [`load`], but not their Secrets.
 pub fn load_objects(schemas: &mut Schemas, sources: &[Source], namespace: &str) -> Result<Loaded> {
-    let mut found = Report::default();
-    let mut checked = Report::default();
+    let mut read_report = Report::default();
+    let mut schema_report = Report::default();
     let (requests, mut objects): (Vec<_>, Vec<_>) = sources
         .iter()
-        .flat_map(|source| find_objects(source, &mut found))
-        .partition(|object| REQUESTS.contains(&object.kind()));
+        .flat_map(|source| find_objects(source, &mut read_report))
+        .partition(|object| REQUEST_KINDS.contains(&object.kind()));
     ensure!(
         objects.len() <= OBJECTS_MAX,
         "there are more than {OBJECTS_MAX} objects; name the folder of one cluster"
@@ -83,29 +84,29 @@ pub fn load_objects(schemas: &mut Schemas, sources: &[Source], namespace: &str) 
         // Files that come from `kubectl get` have a status. The schema check removes the status, so
         // save it and put it back.
         let status = object.value().get("status").cloned();
-        check_alone(object, schemas, namespace, &mut checked);
-        is_first(object, &mut seen, &mut checked);
+        check_schema_and_git_fields(object, schemas, namespace, &mut schema_report);
+        register_unique_name(object, &mut seen, &mut schema_report);
         let mut value = object.value().clone();
         if let Some(status) = status {
             value["status"] = status;
         }
         loaded.objects.push(value);
     }
-    let errors: Vec<String> = found
+    let errors: Vec<String> = read_report
         .findings
         .iter()
-        .chain(&checked.findings)
+        .chain(&schema_report.findings)
         .filter(|finding| finding.severity == Severity::Error)
         .take(ERRORS_MAX)
         .map(|error| format!("{}:{}: {}", error.file, error.line, error.text))
         .collect();
     ensure!(errors.is_empty(), errors.join("\n"));
-    let unread: Vec<_> = found
+    let unread: Vec<_> = read_report
         .findings
         .iter()
         .filter(|finding| !skipped::is_about_secrecy(&finding.text))
         .collect();
-    loaded.opaque = opaque(sources, &unread);
+    loaded.opaque = opaque_files(sources, &unread);
     loaded.warnings = unread
         .iter()
         .map(|finding| {
@@ -116,7 +117,7 @@ pub fn load_objects(schemas: &mut Schemas, sources: &[Source], namespace: &str) 
         })
         .collect();
     loaded.warnings.extend(
-        found
+        read_report
             .notes
             .iter()
             .map(|note| format!("{}:{}: {}", note.file, note.line, note.text)),
@@ -125,7 +126,7 @@ pub fn load_objects(schemas: &mut Schemas, sources: &[Source], namespace: &str) 
 }
 
 /// Returns the value for [`Loaded::opaque`]: the listed files that an `unread` finding is about.
-fn opaque(sources: &[Source], unread: &[&Finding]) -> BTreeMap<String, String> {
+fn opaque_files(sources: &[Source], unread: &[&Finding]) -> BTreeMap<String, String> {
     let is_opaque = |name: &str| unread.iter().any(|finding| finding.file == name);
     sources
         .iter()
@@ -156,7 +157,7 @@ fn without_line_breaks(mut secret: Value) -> Value {
     if let Some(Value::Object(data)) = secret.get_mut("data") {
         for value in data.values_mut() {
             if let Value::String(text) = value {
-                text.retain(|sign| sign != '\n' && sign != '\r');
+                text.retain(|character| character != '\n' && character != '\r');
             }
         }
     }
@@ -212,9 +213,8 @@ impl Loaded {
                     .unwrap_or_default()
                     .to_owned();
                 let namespace = &secret["metadata"]["namespace"];
-                if !wanted.contains(&name)
-                    || !(namespace.is_null() || namespaces.contains(namespace))
-                {
+                let is_in_namespace = namespace.is_null() || namespaces.contains(namespace);
+                if !wanted.contains(&name) || !is_in_namespace {
                     continue;
                 }
                 if secret.get("sops").is_some() {

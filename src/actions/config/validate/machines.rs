@@ -23,7 +23,7 @@ struct Indexed<K> {
 }
 
 /// Decodes the objects of kind `K`, and skips those that cannot be decoded.
-fn of_kind<K: Resource<DynamicType = ()> + DeserializeOwned>(
+fn decode_kind<K: Resource<DynamicType = ()> + DeserializeOwned>(
     all: &[Object<'_>],
 ) -> Vec<Indexed<K>> {
     all.iter()
@@ -40,13 +40,13 @@ fn of_kind<K: Resource<DynamicType = ()> + DeserializeOwned>(
 /// machine. A machine is skipped if one of its objects has errors, which rendering would only
 /// report again.
 pub(super) fn render(all: &mut [Object<'_>], secrets: &[Secret], report: &mut Report) {
-    let clusters = of_kind::<TalosCluster>(all);
-    let machines = of_kind::<TalosMachine>(all);
-    let mut patches = of_kind::<TalosConfigPatch>(all);
-    let storages = of_kind::<TalosStorage>(all);
+    let clusters = decode_kind::<TalosCluster>(all);
+    let machines = decode_kind::<TalosMachine>(all);
+    let mut patches = decode_kind::<TalosConfigPatch>(all);
+    let storages = decode_kind::<TalosStorage>(all);
     for patch in &mut patches {
-        if let Err(why) = add_text(&mut patch.object, secrets) {
-            report.about(
+        if let Err(why) = fill_in_text_from_secret(&mut patch.object, secrets) {
+            report.add_for_field(
                 Severity::Error,
                 &mut all[patch.index],
                 "spec.secretRef",
@@ -73,6 +73,7 @@ pub(super) fn render(all: &mut [Object<'_>], secrets: &[Secret], report: &mut Re
         }
     }
 
+    // Warn about the targets that match no machine.
     let machines: Vec<_> = machines.into_iter().map(|machine| machine.object).collect();
     let patch_targets = patches
         .iter()
@@ -83,9 +84,9 @@ pub(super) fn render(all: &mut [Object<'_>], secrets: &[Secret], report: &mut Re
     for (index, cluster, target) in patch_targets.chain(storage_targets) {
         if !has_errors[index]
             && let Some(target) = target
-            && let Some((path, text)) = unmatched_target(cluster, target, &machines)
+            && let Some((path, text)) = unmatched_target_warning(cluster, target, &machines)
         {
-            report.about(Severity::Warning, &mut all[index], &path, text);
+            report.add_for_field(Severity::Warning, &mut all[index], &path, text);
         }
     }
 }
@@ -132,12 +133,19 @@ impl<'a> Inputs<'a> {
         })
     }
 
-    /// Whether any of these objects has errors. `flags` has an entry for each object of the files.
-    fn has_errors(&self, flags: &[bool]) -> bool {
-        flags[self.machine.index]
-            || flags[self.cluster.index]
-            || self.patches.iter().any(|patch| flags[patch.index])
-            || self.storages.iter().any(|storage| flags[storage.index])
+    /// Whether any of these objects has errors. `has_errors_by_index` has an entry for each object
+    /// of the files.
+    fn has_errors(&self, has_errors_by_index: &[bool]) -> bool {
+        has_errors_by_index[self.machine.index]
+            || has_errors_by_index[self.cluster.index]
+            || self
+                .patches
+                .iter()
+                .any(|patch| has_errors_by_index[patch.index])
+            || self
+                .storages
+                .iter()
+                .any(|storage| has_errors_by_index[storage.index])
     }
 
     /// Renders the configuration without the patches whose Secrets were not read. A problem is
@@ -159,7 +167,7 @@ impl<'a> Inputs<'a> {
                 .collect(),
         };
         report.rendered += 1;
-        let Some(error) = problem(&objects) else {
+        let Some(error) = render_error(&objects) else {
             return;
         };
         let text = match &error {
@@ -167,19 +175,19 @@ impl<'a> Inputs<'a> {
             _ => error.to_string(),
         };
         let (index, path) = self
-            .blame(&objects, &error)
+            .locate_cause(&objects, &error)
             .unwrap_or((self.machine.index, "spec"));
         let has_unread_patch = objects.patches.len() < self.patches.len();
         if has_unread_patch && other_patch_may_solve(&error) {
             let text = format!("{text}. A patch in a Secret may solve this");
-            report.about(Severity::Warning, &mut all[index], path, &text);
+            report.add_for_field(Severity::Warning, &mut all[index], path, &text);
         } else {
-            report.about(Severity::Error, &mut all[index], path, &text);
+            report.add_for_field(Severity::Error, &mut all[index], path, &text);
         }
     }
 
     /// Returns the index and the field of the patch or TalosStorage that causes an error.
-    fn blame(
+    fn locate_cause(
         &self,
         objects: &Objects,
         error: &ConfigurationError,
@@ -206,7 +214,10 @@ impl<'a> Inputs<'a> {
 
 /// Sets the text of a patch from its Secret, if the files contain that Secret. Fails if the Secret
 /// has no valid patch.
-fn add_text(patch: &mut TalosConfigPatch, secrets: &[Secret]) -> Result<(), String> {
+fn fill_in_text_from_secret(
+    patch: &mut TalosConfigPatch,
+    secrets: &[Secret],
+) -> Result<(), String> {
     if let Some(reference) = &patch.spec.secret_ref
         && let Some(secret) = secrets
             .iter()
@@ -223,7 +234,7 @@ fn add_text(patch: &mut TalosConfigPatch, secrets: &[Secret]) -> Result<(), Stri
 /// Renders a machine's configuration with placeholder secrets, and returns the error, if any. An
 /// adopted machine is spared the checks for a first installation, because it may already run a
 /// configuration that Ichor would not install.
-fn problem(objects: &Objects) -> Option<ConfigurationError> {
+fn render_error(objects: &Objects) -> Option<ConfigurationError> {
     let secrets = Secrets::placeholders("sample");
     if objects.machine.spec.adopted {
         objects
@@ -255,26 +266,27 @@ fn causing_patch<'a>(objects: &'a Objects, error: &ConfigurationError) -> Option
         others
             .patches
             .retain(|patch| patch.metadata.name.as_ref() != Some(name));
-        problem(&others).as_ref() != Some(error)
+        render_error(&others).as_ref() != Some(error)
     })
 }
 
 /// Returns a field path and a warning if a target names an unknown machine, or if its selector
 /// matches no machine. Returns `None` if the files have no machines of the cluster to compare with.
-fn unmatched_target(
+fn unmatched_target_warning(
     cluster: &LocalReference,
     target: &MachineTarget,
     machines: &[TalosMachine],
 ) -> Option<(String, &'static str)> {
-    let own: Vec<_> = machines
+    let cluster_machines: Vec<_> = machines
         .iter()
         .filter(|machine| applies(cluster, None, machine))
         .collect();
-    if own.is_empty() {
+    if cluster_machines.is_empty() {
         return None;
     }
     let is_unknown = |name: &String| {
-        !own.iter()
+        !cluster_machines
+            .iter()
             .any(|machine| machine.metadata.name.as_ref() == Some(name))
     };
     if let Some(index) = target.machines.iter().position(is_unknown) {
@@ -283,11 +295,11 @@ fn unmatched_target(
             "no machine of the cluster in these files has this UUID",
         ));
     }
-    let is_empty = target.selector.is_some()
-        && !own
+    let selects_nothing = target.selector.is_some()
+        && !cluster_machines
             .iter()
             .any(|machine| applies(cluster, Some(target), machine));
     let text =
         "selects no machine in these files; compare it with metadata.labels of the TalosMachines";
-    is_empty.then(|| ("spec.target".to_owned(), text))
+    selects_nothing.then(|| ("spec.target".to_owned(), text))
 }

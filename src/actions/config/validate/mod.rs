@@ -45,7 +45,7 @@ use std::collections::{BTreeMap, HashMap};
 const OBJECTS_MAX: usize = 5_000;
 /// The kinds that request a single action. They cannot be checked by the admission rules here,
 /// because those rules depend on the state of the machines.
-const REQUESTS: [&str; 3] = ["MachineReclaim", "TalosAccessRequest", "TalosOperation"];
+const REQUEST_KINDS: [&str; 3] = ["MachineReclaim", "TalosAccessRequest", "TalosOperation"];
 
 /// What the files contain of the TalosCluster that an object refers to.
 enum ClusterState {
@@ -73,18 +73,23 @@ pub async fn validate(sources: &[Source], settings: Settings) -> Result<Report> 
     note_other_namespace(sources, &objects, &settings.namespace, &mut report);
     // A document that cannot be parsed may be a TalosCluster. So missing clusters are reported only
     // if there are no errors so far.
-    let is_complete = report.count(Severity::Error) == 0;
-    let mut wrong_fields = Vec::new();
+    let is_everything_parsed = report.count(Severity::Error) == 0;
+    // The objects for admission, each with the paths of its fields that violate the schema.
+    let mut declared = Vec::new();
     let mut seen = HashMap::new();
-    objects.retain_mut(|object| {
-        let fields = check_alone(object, &mut schemas, &settings.namespace, &mut report);
-        let is_declared =
-            !REQUESTS.contains(&object.kind()) && is_first(object, &mut seen, &mut report);
-        if is_declared {
-            wrong_fields.push(fields);
+    for mut object in objects {
+        let invalid_fields = check_schema_and_git_fields(
+            &mut object,
+            &mut schemas,
+            &settings.namespace,
+            &mut report,
+        );
+        let is_request = REQUEST_KINDS.contains(&object.kind());
+        if !is_request && register_unique_name(&mut object, &mut seen, &mut report) {
+            declared.push((object, invalid_fields));
         }
-        is_declared
-    });
+    }
+    let (mut objects, invalid_fields): (Vec<_>, Vec<_>) = declared.into_iter().unzip();
     let cluster_has_errors: BTreeMap<_, _> = objects
         .iter()
         .filter(|object| object.kind() == "TalosCluster")
@@ -94,22 +99,24 @@ pub async fn validate(sources: &[Source], settings: Settings) -> Result<Report> 
     // the others.
     let stored = objects.iter().filter(|object| !object.has_errors);
     let admission = DryRun::new(settings, stored.map(Object::value));
-    for (object, wrong) in objects.iter_mut().zip(wrong_fields) {
+    for (object, invalid_paths) in objects.iter_mut().zip(invalid_fields) {
         let cluster = object.value()["spec"]["clusterRef"]["name"].as_str();
         let state = match cluster.map(|name| cluster_has_errors.get(name).copied()) {
             None | Some(Some(false)) => ClusterState::Usable,
             Some(Some(true)) => ClusterState::Invalid,
             Some(None) => ClusterState::Missing,
         };
-        let warnings = admit(&admission, object, &wrong, &mut report).await;
+        let warnings = run_admission(&admission, object, &invalid_paths, &mut report).await;
         match state {
-            ClusterState::Missing if is_complete => {
+            ClusterState::Missing if is_everything_parsed => {
                 let names: Vec<_> = cluster_has_errors.keys().cloned().collect();
                 report_missing_cluster(object, &names, &mut report);
             }
             // Drop the warnings, because without the cluster, admission has to guess the contract.
             ClusterState::Missing | ClusterState::Invalid => {}
-            ClusterState::Usable => warn(&admission, object, warnings, &mut report).await,
+            ClusterState::Usable => {
+                report_admission_warnings(&admission, object, warnings, &mut report).await;
+            }
         }
     }
     let secrets = load::readable_secrets(&objects, sources);
@@ -171,12 +178,14 @@ fn find_objects<'a>(source: &'a Source, report: &mut Report) -> Vec<Object<'a>> 
     }
     // A parse failure is an error only in a file that mentions Ichor's API group, because a folder
     // may also contain templates and other files that are not valid YAML.
-    let is_own = text.contains(GROUP);
+    let mentions_ichor = text.contains(GROUP);
     let mut objects = Vec::new();
     let mut has_known_secret = false;
     for document in document::read(text) {
         match document {
-            Err(error) if is_own => report.add(Severity::Error, file, error.line, error.why),
+            Err(error) if mentions_ichor => {
+                report.add(Severity::Error, file, error.line, error.why);
+            }
             Err(error) if error.is_too_large => {}
             Err(error) => report.add(Severity::Warning, file, error.line, error.why),
             Ok(mut document) if skipped::is_checked(&document.value) => {
@@ -195,7 +204,7 @@ fn find_objects<'a>(source: &'a Source, report: &mut Report) -> Vec<Object<'a>> 
             }
         }
     }
-    if (is_own || has_known_secret)
+    if (mentions_ichor || has_known_secret)
         && let Some(variable) = skipped::find_variable(text)
     {
         report.add(variable.severity, file, variable.line, variable.text);
@@ -208,7 +217,7 @@ fn find_objects<'a>(source: &'a Source, report: &mut Report) -> Vec<Object<'a>> 
 
 /// Checks an object against its CRD and for fields that do not belong in Git, and sets its default
 /// namespace. Returns the paths of the fields that violate the schema.
-fn check_alone(
+fn check_schema_and_git_fields(
     object: &mut Object<'_>,
     schemas: &mut Schemas,
     namespace: &str,
@@ -216,7 +225,7 @@ fn check_alone(
 ) -> Vec<String> {
     let version = format!("{GROUP}/{VERSION}");
     if object.value()["apiVersion"] != version {
-        report.about(
+        report.add_for_field(
             Severity::Error,
             object,
             "apiVersion",
@@ -225,10 +234,10 @@ fn check_alone(
     }
     let mistakes = schemas.check(&mut object.document.value);
     for mistake in &mistakes {
-        report.about(Severity::Error, object, &mistake.path, &mistake.text);
+        report.add_for_field(Severity::Error, object, &mistake.path, &mistake.text);
     }
-    for (path, text) in not_for_git(object.value()) {
-        report.about(Severity::Warning, object, &path, text);
+    for (path, text) in fields_unfit_for_git(object.value()) {
+        report.add_for_field(Severity::Warning, object, &path, text);
     }
     if let Some(metadata) = object.document.value["metadata"].as_object_mut() {
         metadata.entry("namespace").or_insert(json!(namespace));
@@ -239,10 +248,10 @@ fn check_alone(
 
 /// Returns the path and a warning for each field that does harm if a GitOps tool applies it
 /// repeatedly.
-fn not_for_git(object: &Value) -> Vec<(String, &'static str)> {
+fn fields_unfit_for_git(object: &Value) -> Vec<(String, &'static str)> {
     let metadata = &object["metadata"];
     let mut found = Vec::new();
-    if REQUESTS.iter().any(|kind| object["kind"] == *kind) {
+    if REQUEST_KINDS.iter().any(|kind| object["kind"] == *kind) {
         let text = "keep this request out of Git: once it is deleted, the next apply would carry it out again";
         found.push(("kind".to_owned(), text));
     }
@@ -267,7 +276,7 @@ fn not_for_git(object: &Value) -> Vec<(String, &'static str)> {
 
 /// Returns whether this is the first object with its kind and name, and reports an error if it is
 /// not. `seen` records the file and line of each first object.
-fn is_first(
+fn register_unique_name(
     object: &mut Object<'_>,
     seen: &mut HashMap<(String, String), String>,
     report: &mut Report,
@@ -286,37 +295,41 @@ fn is_first(
     let text = format!(
         "is also at {first}; rename one. If this is an overlay, check the output of kubectl kustomize instead"
     );
-    report.about(Severity::Error, object, "metadata.name", &text);
+    report.add_for_field(Severity::Error, object, "metadata.name", &text);
     false
 }
 
-/// Runs admission on an object, and reports its errors. Errors about the fields in `wrong` are
+/// Runs admission on an object, and reports its errors. Errors about `invalid_paths` are
 /// skipped, because the schema check has already reported those fields. Returns admission's
 /// warnings if the object has passed both checks.
-async fn admit(
+async fn run_admission(
     admission: &DryRun,
     object: &mut Object<'_>,
-    wrong: &[String],
+    invalid_paths: &[String],
     report: &mut Report,
 ) -> Option<Vec<Warning>> {
     let answer = admission
         .judge(&Value::Null, &mut object.document.value)
         .await;
     for Mistake { path, text } in answer.as_ref().err().into_iter().flatten() {
-        let is_reported = wrong
+        let is_reported = invalid_paths
             .iter()
             .any(|field| field.starts_with(path) || path.starts_with(field));
         if !is_reported {
-            report.about(Severity::Error, object, path, text);
+            report.add_for_field(Severity::Error, object, path, text);
         }
     }
     // The schema check has removed the invalid fields from the object. A warning about such an
     // object may not apply to what the file really says.
-    if wrong.is_empty() { answer.ok() } else { None }
+    if invalid_paths.is_empty() {
+        answer.ok()
+    } else {
+        None
+    }
 }
 
 /// Reports the warnings of admission about an object, each with the severity of its kind.
-async fn warn(
+async fn report_admission_warnings(
     admission: &DryRun,
     object: &mut Object<'_>,
     warnings: Option<Vec<Warning>>,
@@ -347,7 +360,7 @@ async fn warn(
                 continue;
             }
         };
-        report.about(
+        report.add_for_field(
             severity,
             object,
             warning.path.unwrap_or(default_path),
@@ -356,7 +369,7 @@ async fn warn(
     }
     for Mistake { path, text } in refusals {
         let text = format!("{text}. Admission refuses this if it is new since the adoption");
-        report.about(Severity::Warning, object, &path, &text);
+        report.add_for_field(Severity::Warning, object, &path, &text);
     }
 }
 
@@ -394,5 +407,5 @@ fn report_missing_cluster(object: &mut Object<'_>, clusters: &[String], report: 
             format!("no TalosCluster in these files has this name; they have {names}"),
         )
     };
-    report.about(severity, object, "spec.clusterRef.name", &text);
+    report.add_for_field(severity, object, "spec.clusterRef.name", &text);
 }

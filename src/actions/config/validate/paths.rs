@@ -10,12 +10,12 @@ pub(super) fn canonical(path: &Path) -> PathBuf {
 }
 
 /// Whether a path is a YAML or JSON file that is not hidden, and so may contain objects.
-pub(super) fn has_objects(path: &Path) -> bool {
-    has_extension(path) && !is_hidden(path) && path.is_file()
+pub(super) fn is_visible_manifest(path: &Path) -> bool {
+    has_manifest_extension(path) && !is_hidden(path) && path.is_file()
 }
 
 /// Whether a path has the extension of a YAML or JSON file, in any letter case.
-pub(super) fn has_extension(path: &Path) -> bool {
+pub(super) fn has_manifest_extension(path: &Path) -> bool {
     let extension = path.extension().unwrap_or_default();
     ["yaml", "yml", "json"]
         .iter()

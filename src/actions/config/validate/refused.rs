@@ -4,8 +4,8 @@
 //! `findManifests` in Argo CD with `recurse: true`.
 
 use super::files::{Source, source};
-use super::kustomization::{self, is_kustomization, line_of_no_resource};
-use super::paths::{all_files, has_objects, mentions};
+use super::kustomization::{self, is_kustomization, line_of_invalid_resource};
+use super::paths::{all_files, is_visible_manifest, mentions};
 use super::report::{Problem, Severity};
 use super::sourceignore::may_be_ignored;
 use crate::runtime::file::name;
@@ -24,15 +24,15 @@ const IGNORED_BY_FLUX: [&str; 12] = [
 /// `paths`.
 pub fn refused_by_tools(paths: &[PathBuf]) -> Vec<Source> {
     let folders = paths.iter().filter(|path| path.is_dir());
-    folders.flat_map(|root| in_folder(root)).collect()
+    folders.flat_map(|root| warnings_for_folder(root)).collect()
 }
 
-fn in_folder(root: &Path) -> Vec<Source> {
+fn warnings_for_folder(root: &Path) -> Vec<Source> {
     let mut files = all_files(root);
     files.sort();
     if !files
         .iter()
-        .any(|file| shows_that_it_is_applied(root, file))
+        .any(|file| suggests_root_is_applied(root, file))
     {
         return Vec::new();
     }
@@ -46,7 +46,7 @@ fn in_folder(root: &Path) -> Vec<Source> {
         } else if is_searched_by_flux(root, file) {
             let why =
                 "Flux refuses the whole folder, because this document lacks kind or metadata.name";
-            (line_of_no_resource(file)?, why)
+            (line_of_invalid_resource(file)?, why)
         } else {
             return None;
         };
@@ -65,9 +65,12 @@ fn in_folder(root: &Path) -> Vec<Source> {
 /// Whether a file suggests that a tool applies `root` without a kustomization: the file has objects
 /// of Ichor, and no kustomization is above it. If `root` is the root of a repository, files in
 /// subfolders do not count, because a tool applies those subfolders separately.
-fn shows_that_it_is_applied(root: &Path, file: &Path) -> bool {
-    let is_own = file.parent() == Some(root) || !root.join(".git").exists();
-    is_own && has_objects(file) && !has_kustomization(root, file) && mentions(file, GROUP)
+fn suggests_root_is_applied(root: &Path, file: &Path) -> bool {
+    let belongs_to_root = file.parent() == Some(root) || !root.join(".git").exists();
+    belongs_to_root
+        && is_visible_manifest(file)
+        && !has_kustomization(root, file)
+        && mentions(file, GROUP)
 }
 
 /// Whether any folder between the file and `root`, including `root`, has a kustomization.
@@ -104,6 +107,7 @@ mod tests {
         let object = "apiVersion: ichor.maesh.dev/v1alpha1\nkind: TalosCluster\nmetadata: {name: a}\n";
         let list = "apiVersion: kustomize.config.k8s.io/v1beta1\nkind: Kustomization\nresources: []\n";
         let own = ("cluster.yaml", object);
+        // Columns: the files of the folder, and the expected "file:line tool" of the warning.
         let cases: [(&[(&str, &str)], &str); 13] = [
             (&[own, ("values.yaml", "# a\n---\nb: c")], "values.yaml:3 Flux"),
             (&[own, ("a/.lint.yml", "\u{feff}b: c\r\n")], "a/.lint.yml:1 Flux"),

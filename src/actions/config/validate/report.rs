@@ -30,7 +30,7 @@ pub struct Finding {
     pub text: String,
 }
 
-/// A finding about a whole file or document.
+/// A finding that does not have the name of its file yet.
 #[derive(Clone, Debug)]
 pub struct Problem {
     pub(super) severity: Severity,
@@ -130,7 +130,7 @@ impl Report {
 
     /// Adds a finding about a field of an object. A finding about `spec.patch` points to the line
     /// within the patch, if its text names a line or a setting.
-    pub(super) fn about(
+    pub(super) fn add_for_field(
         &mut self,
         severity: Severity,
         object: &mut Object<'_>,
@@ -140,7 +140,7 @@ impl Report {
         object.has_errors |= severity == Severity::Error;
         let document = &object.document;
         let in_patch = if path == "spec.patch" {
-            within_patch(document, text)
+            locate_in_patch(document, text)
         } else {
             None
         };
@@ -152,11 +152,11 @@ impl Report {
         };
         // Most admission errors begin with "Forbidden", which would read like a missing permission.
         let text = text.strip_prefix("Forbidden: ").unwrap_or(&text);
-        let called = object.value()["spec"]["hostname"]
+        let display_name = object.value()["spec"]["hostname"]
             .as_str()
             .unwrap_or(object.name());
-        let called = format!("{} {called}", object.kind());
-        let parts = [called.trim(), path, text]
+        let display_name = format!("{} {display_name}", object.kind());
+        let parts = [display_name.trim(), path, text]
             .into_iter()
             .filter(|part| !part.is_empty());
         self.add(
@@ -170,13 +170,13 @@ impl Report {
 
 /// Finds the line of the file that a message about a patch refers to, either by "line N" or by the
 /// path of a setting. Returns the line and the message, in which N is replaced with that line.
-fn within_patch(document: &Document, text: &str) -> Option<(usize, String)> {
+fn locate_in_patch(document: &Document, text: &str) -> Option<(usize, String)> {
     let numbered = text.split_once("line ").and_then(|(start, rest)| {
         let (number, end) = rest.split_at(
             rest.find(|character: char| !character.is_ascii_digit())
                 .unwrap_or(rest.len()),
         );
-        let line = document.line_of_patch(number.parse().ok()?)?;
+        let line = document.file_line_of_patch_line(number.parse().ok()?)?;
         Some((line, format!("{start}line {line}{end}")))
     });
     numbered.or_else(|| {
@@ -184,7 +184,7 @@ fn within_patch(document: &Document, text: &str) -> Option<(usize, String)> {
             .split_whitespace()
             .map(|word| word.trim_matches([':', ',', ';', '"']))
             .filter(|word| word.contains('.'))
-            .find_map(|field| document.line_in_patch(field))?;
+            .find_map(|field| document.file_line_of_patch_field(field))?;
         Some((line, text.to_owned()))
     })
 }

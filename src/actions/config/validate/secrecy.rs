@@ -15,7 +15,7 @@ pub(super) const IN_ANNOTATION: &str = "the annotation last-applied-configuratio
 
 /// The paths of the keys in the files that Ichor and talosctl write. `*` matches any field or list
 /// item.
-const KEYS: &[&[&str]] = &[
+const KEY_PATHS: &[&[&str]] = &[
     // A secrets bundle.
     &["certs", "os", "key"],
     &["certs", "etcd", "key"],
@@ -57,17 +57,17 @@ const KEYS: &[&[&str]] = &[
     &["users", "*", "user", "token"],
 ];
 
-/// The paths that count as secret only in a document that also has one of [`KEYS`]. In the files of
-/// other programs, these fields may just hold the name of a Secret.
-const BESIDE_KEYS: &[&[&str]] = &[&["cluster", "secret"], &["cluster", "token"]];
+/// The paths that count as secret only in a document that also has one of [`KEY_PATHS`]. In the
+/// files of other programs, these fields may just hold the name of a Secret.
+const AMBIGUOUS_KEY_PATHS: &[&[&str]] = &[&["cluster", "secret"], &["cluster", "token"]];
 
-const IN_A_SECRET: &[&[&str]] = &[&["data", "*"], &["stringData", "*"]];
+const SECRET_DATA_PATHS: &[&[&str]] = &[&["data", "*"], &["stringData", "*"]];
 
 /// `kubectl apply` copies the whole object into this annotation.
 const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
 /// How private keys and secrets bundles begin in base64.
-const ENCODED: [&str; 6] = [
+const BASE64_KEY_PREFIXES: [&str; 6] = [
     "LS0tLS1CRUdJTiBFQyBQUklWQVRF",     // ECDSA
     "LS0tLS1CRUdJTiBFRDI1NTE5IFBSSVZB", // Ed25519
     "LS0tLS1CRUdJTiBQUklWQVRF",         // PKCS #8
@@ -79,34 +79,35 @@ const ENCODED: [&str; 6] = [
 /// Returns the number of the first line with a base64-encoded key. This also finds keys outside the
 /// known paths, for example in a comment.
 pub(super) fn line_with_key(text: &str) -> Option<usize> {
-    let has_key = |line: &str| ENCODED.iter().any(|start| line.contains(start));
+    let has_key = |line: &str| BASE64_KEY_PREFIXES.iter().any(|start| line.contains(start));
     text.lines().position(has_key).map(|index| index + 1)
 }
 
 /// Returns a warning if a document contains an unencrypted secret.
 pub(super) fn warning(document: &Value) -> Option<&'static str> {
-    let mut secrets = select(document, KEYS);
+    let mut secrets = values_at(document, KEY_PATHS);
     if !secrets.is_empty() {
-        secrets.extend(select(document, BESIDE_KEYS));
+        secrets.extend(values_at(document, AMBIGUOUS_KEY_PATHS));
     }
+    // If SOPS has encrypted the kind, the document may be a Secret.
     let is_secret = document["kind"] == "Secret" || is_encrypted(&document["kind"]);
     if is_secret {
-        secrets.extend(select(document, IN_A_SECRET));
+        secrets.extend(values_at(document, SECRET_DATA_PATHS));
     }
-    let has_readable = secrets.into_iter().any(is_readable);
+    let has_plaintext_secret = secrets.into_iter().any(has_plaintext);
     if document.get("sops").is_none() {
-        return has_readable.then_some(NOT_ENCRYPTED);
+        return has_plaintext_secret.then_some(NOT_ENCRYPTED);
     }
-    if has_readable || is_untouched_patch(document) {
+    if has_plaintext_secret || is_patch_missed_by_sops(document) {
         return Some(MISSED_BY_SOPS);
     }
     let copy = &document["metadata"]["annotations"][LAST_APPLIED];
-    (is_secret && is_readable(copy)).then_some(IN_ANNOTATION)
+    (is_secret && has_plaintext(copy)).then_some(IN_ANNOTATION)
 }
 
 /// Whether a document is a Talos patch in which SOPS has encrypted nothing. A patch may have a
 /// password in any field, so the known paths are not enough to check it.
-fn is_untouched_patch(document: &Value) -> bool {
+fn is_patch_missed_by_sops(document: &Value) -> bool {
     let is_patch = document["apiVersion"] == "v1alpha1"
         || document["machine"].is_object()
         || document["cluster"].is_object();
@@ -116,7 +117,7 @@ fn is_untouched_patch(document: &Value) -> bool {
         .map(|(_, value)| value)
         .collect();
     is_patch
-        && settings.iter().copied().any(is_readable)
+        && settings.iter().copied().any(has_plaintext)
         && !settings.into_iter().any(has_encrypted)
 }
 
@@ -131,17 +132,17 @@ pub(super) fn is_encrypted(value: &Value) -> bool {
 
 /// Whether a value contains anything unencrypted. Empty values do not count, because SOPS never
 /// encrypts them.
-fn is_readable(value: &Value) -> bool {
+fn has_plaintext(value: &Value) -> bool {
     match value {
         Value::Null => false,
         Value::Bool(_) | Value::Number(_) => true,
         Value::String(text) => !text.is_empty() && !is_encrypted(value),
-        Value::Array(_) | Value::Object(_) => children(value, "*").into_iter().any(is_readable),
+        Value::Array(_) | Value::Object(_) => children(value, "*").into_iter().any(has_plaintext),
     }
 }
 
 /// Returns the values that a document has at any of these paths.
-fn select<'a>(document: &'a Value, paths: &[&[&str]]) -> Vec<&'a Value> {
+fn values_at<'a>(document: &'a Value, paths: &[&[&str]]) -> Vec<&'a Value> {
     let mut selected = Vec::new();
     for path in paths {
         let mut values = vec![document];

@@ -1,7 +1,7 @@
 //! Finds the files of a folder that its kustomizations select.
 
 use super::kustomization::{self, CommonMetadata, Obstacle, is_kustomization, named_files};
-use super::paths::{all_files, canonical, has_objects, is_hidden, mentions};
+use super::paths::{all_files, canonical, is_hidden, is_visible_manifest, mentions};
 use super::report::{Problem, Severity};
 use crate::runtime::file::name;
 use ichor_crds::GROUP;
@@ -29,7 +29,7 @@ pub struct Selection {
 #[derive(Default)]
 struct Build {
     /// Whether the build starts at a path that the user has named.
-    is_named: bool,
+    is_named_by_user: bool,
     /// The resources that the build has included so far, each with its namespace.
     resources: HashSet<(PathBuf, Option<String>)>,
 }
@@ -39,7 +39,7 @@ impl Build {
     /// one of its inputs mentions Ichor's API group. A repository may have many kustomizations of
     /// other projects.
     fn concerns_ichor(&self, kustomization: &Path) -> bool {
-        self.is_named
+        self.is_named_by_user
             || inputs(kustomization)
                 .iter()
                 .any(|file| mentions(file, GROUP))
@@ -53,7 +53,7 @@ impl Selection {
         let mut selection = Self::default();
         for path in paths {
             let mut build = Build {
-                is_named: true,
+                is_named_by_user: true,
                 ..Build::default()
             };
             selection.add(path, &CommonMetadata::default(), &mut build)?;
@@ -68,9 +68,12 @@ impl Selection {
 
     /// Returns the selected files that `found` lacks. A kustomization may list any file, even
     /// outside its own folder.
-    pub fn beyond(&self, found: &[PathBuf]) -> Vec<PathBuf> {
+    pub fn files_missing_from(&self, found: &[PathBuf]) -> Vec<PathBuf> {
         let known: HashSet<PathBuf> = found.iter().map(|path| canonical(path)).collect();
-        let missing = self.files.iter().filter(|(real, _)| !known.contains(*real));
+        let missing = self
+            .files
+            .iter()
+            .filter(|(canonical_path, _)| !known.contains(*canonical_path));
         missing.map(|(_, (path, _))| path.clone()).collect()
     }
 
@@ -96,24 +99,24 @@ impl Selection {
         let Some(file) = kustomization::find(path) else {
             return self.add_entries(path, outer);
         };
-        let list = match kustomization::read(&file) {
-            Ok(list) => list,
+        let parsed = match kustomization::read(&file) {
+            Ok(parsed) => parsed,
             Err(obstacle) => {
                 if build.concerns_ichor(&file) {
-                    self.explain(path, &file, &obstacle);
+                    self.report_unfollowed(path, &file, &obstacle);
                 }
                 self.unfollowed.push(file);
                 return self.add_entries(path, outer);
             }
         };
-        if list.is_empty && build.concerns_ichor(&file) {
+        if parsed.is_empty && build.concerns_ichor(&file) {
             let why = "it is empty; write resources: []".to_owned();
             self.warn(&file, &Obstacle::Broken(why));
         }
-        let metadata = list.metadata.within(outer);
+        let metadata = parsed.metadata.overridden_by(outer);
         let key = |resource: &Path| (canonical(resource), metadata.namespace.clone());
         build.resources.insert(key(path));
-        for resource in &list.resources {
+        for resource in &parsed.resources {
             if !build.resources.insert(key(resource)) && build.concerns_ichor(&file) {
                 let why = format!("{} is already included", name(resource));
                 self.warn(&file, &Obstacle::Broken(why));
@@ -132,7 +135,9 @@ impl Selection {
     fn add_entries(&mut self, folder: &Path, outer: &CommonMetadata) -> io::Result<()> {
         for entry in folder.read_dir()? {
             let path = entry?.path();
-            if has_objects(&path) || (path.is_dir() && !path.is_symlink() && !is_hidden(&path)) {
+            if is_visible_manifest(&path)
+                || (path.is_dir() && !path.is_symlink() && !is_hidden(&path))
+            {
                 self.add(&path, outer, &mut Build::default())?;
             }
         }
@@ -141,7 +146,7 @@ impl Selection {
 
     /// Records why a kustomization is not followed, and which of its bases and components do not
     /// build.
-    fn explain(&mut self, folder: &Path, file: &Path, obstacle: &Obstacle) {
+    fn report_unfollowed(&mut self, folder: &Path, file: &Path, obstacle: &Obstacle) {
         let text = format!("{obstacle}. The folder is read without it");
         let problem = match obstacle {
             Obstacle::Broken(_) => Problem::new(Severity::Warning, 1, text),

@@ -7,16 +7,22 @@ use super::secrecy::{self, IN_ANNOTATION, MISSED_BY_SOPS, NOT_ENCRYPTED, is_encr
 use ichor_crds::GROUP;
 use serde_json::Value;
 
-const OPEN_KEY: &str = "this private key is not encrypted; keep it outside the repository";
+const UNENCRYPTED_KEY: &str = "this private key is not encrypted; keep it outside the repository";
 
 /// Whether a warning says only that something is not encrypted.
 pub(super) fn is_about_secrecy(warning: &str) -> bool {
-    [NOT_ENCRYPTED, MISSED_BY_SOPS, IN_ANNOTATION, OPEN_KEY].contains(&warning)
+    [
+        NOT_ENCRYPTED,
+        MISSED_BY_SOPS,
+        IN_ANNOTATION,
+        UNENCRYPTED_KEY,
+    ]
+    .contains(&warning)
 }
 
 /// Whether a document is an object of Ichor that can be checked.
 pub(super) fn is_checked(value: &Value) -> bool {
-    is_own(value) && value.get("sops").is_none()
+    is_ichor_object(value) && value.get("sops").is_none()
 }
 
 /// Returns the warning for a document that is not checked, or `None` if it needs no warning.
@@ -29,13 +35,14 @@ pub(super) fn warning(value: &Value) -> Option<&'static str> {
         // The exception is a file that SOPS treats as binary, which becomes a single `data` value.
         let is_opaque = value["kind"].is_null() && value["data"].is_string();
         let is_object = |nested: &Value| {
-            is_own(nested) || (is_encrypted(&nested["apiVersion"]) && has_own_spec(nested))
+            is_ichor_object(nested)
+                || (is_encrypted(&nested["apiVersion"]) && has_ichor_spec(nested))
         };
-        return (is_opaque || contains(value, &is_object))
+        return (is_opaque || any_map_matches(value, &is_object))
             .then_some("this object is encrypted, so it is not checked; encrypt only Secrets");
     }
-    if contains(value, &|nested| {
-        is_own(nested) && nested["spec"].is_object()
+    if any_map_matches(value, &|nested| {
+        is_ichor_object(nested) && nested["spec"].is_object()
     }) {
         return Some(if value.is_array() {
             "kubectl refuses objects in an array, and they are not checked; separate them with ---, or make them the items of a List"
@@ -43,7 +50,7 @@ pub(super) fn warning(value: &Value) -> Option<&'static str> {
             "an object of Ichor is nested in this document, so it is not checked; make it a document, or check the rendered output"
         });
     }
-    if value["apiVersion"].is_null() && has_own_spec(value) {
+    if value["apiVersion"].is_null() && has_ichor_spec(value) {
         return Some(
             "this object has no apiVersion, so it is not checked; add apiVersion and kind",
         );
@@ -88,12 +95,14 @@ pub(super) fn find_encoded_key(text: &str) -> Option<Problem> {
 pub(super) fn find_private_key(text: &str) -> Option<Problem> {
     let index = text.lines().position(|line| {
         let mut identities = line.split("AGE-SECRET-KEY-").skip(1);
-        identities.any(|rest| rest.starts_with(|first: char| first.is_ascii_alphanumeric()))
-            || (line.starts_with("-----BEGIN ")
-                && line.contains("PRIVATE KEY")
-                && !line.contains("ENCRYPTED"))
+        let has_age_identity =
+            identities.any(|rest| rest.starts_with(|first: char| first.is_ascii_alphanumeric()));
+        let begins_plain_pem_key = line.starts_with("-----BEGIN ")
+            && line.contains("PRIVATE KEY")
+            && !line.contains("ENCRYPTED");
+        has_age_identity || begins_plain_pem_key
     })?;
-    Some(Problem::new(Severity::Warning, index + 1, OPEN_KEY))
+    Some(Problem::new(Severity::Warning, index + 1, UNENCRYPTED_KEY))
 }
 
 /// Finds an object of Ichor in a file that is not checked because of its name.
@@ -109,7 +118,7 @@ pub(super) fn find_object(text: &str) -> Option<Problem> {
 }
 
 /// Whether a document is meant as an object of Ichor, even if its `apiVersion` is misspelled.
-fn is_own(value: &Value) -> bool {
+fn is_ichor_object(value: &Value) -> bool {
     let version = value["apiVersion"].as_str().unwrap_or_default();
     let group = version
         .split('/')
@@ -129,7 +138,7 @@ fn is_own(value: &Value) -> bool {
 
 /// Whether the spec has a field that is typical of Ichor's kinds: a reference to a cluster or to
 /// secrets, or the UUID of a machine.
-fn has_own_spec(value: &Value) -> bool {
+fn has_ichor_spec(value: &Value) -> bool {
     let fields = ["clusterRef", "secretsBundleRef", "credentialSecretRef"];
     let spec = &value["spec"];
     fields.iter().any(|field| spec.get(field).is_some()) || spec["identity"].get("uuid").is_some()
@@ -137,10 +146,12 @@ fn has_own_spec(value: &Value) -> bool {
 
 /// Whether any map in a value passes the test, including the value itself. The parser's depth limit
 /// bounds the recursion.
-fn contains(value: &Value, test: &impl Fn(&Value) -> bool) -> bool {
+fn any_map_matches(value: &Value, test: &impl Fn(&Value) -> bool) -> bool {
     match value {
-        Value::Array(items) => items.iter().any(|child| contains(child, test)),
-        Value::Object(fields) => test(value) || fields.values().any(|child| contains(child, test)),
+        Value::Array(items) => items.iter().any(|child| any_map_matches(child, test)),
+        Value::Object(fields) => {
+            test(value) || fields.values().any(|child| any_map_matches(child, test))
+        }
         _ => false,
     }
 }

@@ -11,29 +11,30 @@ const SPECIAL: [char; 2] = ['[', '\\'];
 
 /// What to assume about a file if a pattern with a [`SPECIAL`] character may match it.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Doubt {
+enum Assumption {
     Ignored,
     Kept,
 }
 
 /// Whether a `.sourceignore` hides a file. Returns true if in doubt.
 pub(super) fn may_be_ignored(file: &Path) -> bool {
-    search(file, Doubt::Ignored)
+    is_ignored_assuming(file, Assumption::Ignored)
 }
 
 /// Whether a `.sourceignore` hides a file. Returns false if in doubt.
 pub(super) fn is_surely_ignored(file: &Path) -> bool {
-    search(file, Doubt::Kept)
+    is_ignored_assuming(file, Assumption::Kept)
 }
 
 /// Whether a file is ignored. Tries the `.sourceignore` of each folder from the file up to the root
 /// of its repository, and the nearest one with a matching pattern decides.
-fn search(file: &Path, in_doubt: Doubt) -> bool {
+fn is_ignored_assuming(file: &Path, in_doubt: Assumption) -> bool {
     let file = canonical(file);
     for folder in file.ancestors().skip(1) {
         if let Ok(bytes) = std::fs::read(folder.join(".sourceignore"))
             && let Ok(relative) = file.strip_prefix(folder)
-            && let Some(is_ignored) = decide(&String::from_utf8_lossy(&bytes), relative, in_doubt)
+            && let Some(is_ignored) =
+                last_match_ignores(&String::from_utf8_lossy(&bytes), relative, in_doubt)
         {
             return is_ignored;
         }
@@ -46,18 +47,19 @@ fn search(file: &Path, in_doubt: Doubt) -> bool {
 
 /// Returns whether the patterns of one `.sourceignore` hide a file, or `None` if no pattern
 /// matches.
-fn decide(patterns: &str, file: &Path, in_doubt: Doubt) -> Option<bool> {
+fn last_match_ignores(patterns: &str, file: &Path, in_doubt: Assumption) -> Option<bool> {
     let mut lines = patterns
         .lines()
         .rev()
         .map(str::trim_end)
         .filter(|line| !line.is_empty() && !line.starts_with('#'));
-    let applies = |pattern: &str, result: Doubt| {
+    // A pattern that cannot be evaluated exactly counts only if it leads to the assumed result.
+    let applies = |pattern: &str, result: Assumption| {
         (result == in_doubt || !pattern.contains(SPECIAL)) && matches_path(pattern, file)
     };
     lines.find_map(|line| match line.strip_prefix('!') {
-        Some(kept) => applies(kept, Doubt::Kept).then_some(false),
-        None => applies(line, Doubt::Ignored).then_some(true),
+        Some(kept) => applies(kept, Assumption::Kept).then_some(false),
+        None => applies(line, Assumption::Ignored).then_some(true),
     })
 }
 
@@ -81,13 +83,13 @@ fn matches_path(pattern: &str, file: &Path) -> bool {
 /// Whether one segment of a pattern matches the name of a file or folder. The rest of the segment
 /// from its first [`SPECIAL`] character on counts as `*`.
 fn matches_name(pattern: &str, name: &str) -> bool {
-    let signs: Vec<char> = match pattern.split_once(SPECIAL) {
+    let pattern_chars: Vec<char> = match pattern.split_once(SPECIAL) {
         Some((start, _)) => start.chars().chain(['*']).collect(),
         None => pattern.chars().collect(),
     };
-    let letters: Vec<char> = name.chars().collect();
-    matches_all(&signs, &letters, '*', |sign, letter| {
-        sign == '?' || sign == letter
+    let name_chars: Vec<char> = name.chars().collect();
+    matches_all(&pattern_chars, &name_chars, '*', |wanted, actual| {
+        wanted == '?' || wanted == actual
     })
 }
 
@@ -123,6 +125,7 @@ mod tests {
 
     #[test]
     fn the_last_matching_pattern_decides() {
+        // Columns: the patterns, and whether they hide the file (`None` if no pattern matches).
         for (patterns, want) in [
             ("# time.yaml\n\n*.md", None),
             ("t?me.*\r\n", Some(true)),
@@ -136,7 +139,11 @@ mod tests {
             ("ti[lm]e.yaml\n![ab]", Some(true)),
         ] {
             assert_eq!(
-                decide(patterns, Path::new("talos/prod/time.yaml"), Doubt::Ignored),
+                last_match_ignores(
+                    patterns,
+                    Path::new("talos/prod/time.yaml"),
+                    Assumption::Ignored
+                ),
                 want,
                 "{patterns}"
             );

@@ -257,7 +257,7 @@ fn only_a_whole_folder_lacks_stored_objects() {
         let read = |sources: &[Source], schemas: &mut Schemas, namespace: &str| {
             let mut state = State::of_files(sources, schemas, namespace)?;
             state.is_stored = is_old.replace(false);
-            state.is_whole = is_whole;
+            state.is_whole_folder = is_whole;
             Ok(state)
         };
         let report = compare_with(read, &old.sources(), &new.sources()).expect("a report");
