@@ -30,13 +30,13 @@ pub async fn require_idle(client: &Client, cluster: &TalosCluster) -> Result<Vec
     let name = cluster.name_any();
     let namespace = cluster.namespace().unwrap_or_default();
     for operation in object::list::<TalosOperation>(client, &namespace, &of_cluster(&name)).await? {
-        let show = ichor_command(
+        let show_command = ichor_command(
             &format!("operation show {}", operation.name_any()),
             &namespace,
         );
         ensure!(
             object::parsed::<TalosOperation>(&operation).is_some_and(|parsed| is_over(&parsed)),
-            "an operation of cluster {name} is not finished. Wait for it, or cancel it. To see it: {show}"
+            "an operation of cluster {name} is not finished. Wait for it, or cancel it. To see it: {show_command}"
         );
     }
     ensure!(
@@ -124,11 +124,11 @@ async fn delete(client: &Client, declared: &Declared) -> Result<(), ActionError>
         )
         .await?;
     }
-    let only_this = DeleteParams::default().preconditions(Preconditions {
+    let same_uid_only = DeleteParams::default().preconditions(Preconditions {
         uid: object.uid(),
         resource_version: None,
     });
-    let deleted = bounded("deleting the object", api.delete(&name, &only_this)).await?;
+    let deleted = bounded("deleting the object", api.delete(&name, &same_uid_only)).await?;
     // Stop if another tool's finalizer keeps the TalosCluster. The controller might still act on
     // the cluster, so deleting its patches could change the machines.
     if declared.resource.kind == "TalosCluster"
@@ -148,17 +148,21 @@ async fn delete(client: &Client, declared: &Declared) -> Result<(), ActionError>
 /// Returns the names of the Secrets that hold the keys and patches of these objects. A Secret is
 /// left out if the export lacks one of its patches.
 pub fn secret_names<'a>(objects: &'a [Declared], folder: &Path) -> BTreeSet<&'a str> {
-    let is_lacking = |declared: &&Declared| {
+    let is_unexported_patch = |declared: &&Declared| {
         let file = folder.join(format!("patches/{}.yaml", declared.object.name_any()));
         declared.resource.kind == "TalosConfigPatch" && !file.is_file()
     };
     let names = |declared: &'a Declared| {
         crate::actions::config::validate::secret_names(&declared.object.data)
     };
-    let lacking: BTreeSet<&str> = objects.iter().filter(is_lacking).flat_map(names).collect();
+    let unexported_secrets: BTreeSet<&str> = objects
+        .iter()
+        .filter(is_unexported_patch)
+        .flat_map(names)
+        .collect();
     objects
         .iter()
         .flat_map(names)
-        .filter(|name| !lacking.contains(name))
+        .filter(|name| !unexported_secrets.contains(name))
         .collect()
 }

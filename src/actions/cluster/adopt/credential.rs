@@ -7,7 +7,7 @@ use jiff::Timestamp;
 
 /// Returns the credential of a talosconfig while it is valid. If the credential has expired,
 /// creates a new one from the secrets bundle, and fails if no bundle is given.
-pub fn unexpired(
+pub fn renew_if_expired(
     credential: Credential,
     bundle: Option<&str>,
     now: Timestamp,
@@ -23,10 +23,11 @@ pub fn unexpired(
 /// Creates an `os:admin` credential from the text of a secrets bundle. Its key stays in memory
 /// [short-lived-credentials].
 pub fn credential_from_bundle(text: &str, now: Timestamp) -> Result<Credential, AdoptError> {
-    let bundle = SecretsBundle::parse(text.as_bytes()).map_err(AdoptError::bundle)?;
-    let ca = bundle.os_ca(now).map_err(AdoptError::bundle)?;
-    let certificate = mint::mint_client(ca, Role::Admin, now).map_err(AdoptError::bundle)?;
-    Credential::minted(ca, &certificate).map_err(AdoptError::bundle)
+    let bundle = SecretsBundle::parse(text.as_bytes()).map_err(AdoptError::unusable_bundle)?;
+    let ca = bundle.os_ca(now).map_err(AdoptError::unusable_bundle)?;
+    let certificate =
+        mint::mint_client(ca, Role::Admin, now).map_err(AdoptError::unusable_bundle)?;
+    Credential::minted(ca, &certificate).map_err(AdoptError::unusable_bundle)
 }
 
 #[cfg(test)]
@@ -42,15 +43,15 @@ mod tests {
         let bundle = created.as_str();
         let own = credential_from_bundle(bundle, now).expect("a credential");
         for given in [None, Some(bundle)] {
-            let kept = unexpired(own.clone(), given, now + Duration::from_mins(5));
+            let kept = renew_if_expired(own.clone(), given, now + Duration::from_mins(5));
             assert_eq!(kept.expect("valid").expires_at(), own.expires_at());
         }
         let later = now + Duration::from_hours(30 * 24);
-        let error = unexpired(own.clone(), None, later).expect_err("expired");
+        let error = renew_if_expired(own.clone(), None, later).expect_err("expired");
         let text = error.to_string();
         assert!(text.starts_with("the talosconfig expired at 2"), "{text}");
         assert!(text.contains("--bundle"), "{text}");
-        let renewed = unexpired(own, Some(bundle), later).expect("renewed");
+        let renewed = renew_if_expired(own, Some(bundle), later).expect("renewed");
         assert!(renewed.expires_at() > later);
     }
 }

@@ -64,7 +64,7 @@ pub enum AdoptError {
 impl AdoptError {
     /// Fails if the plan adopts no control plane or leaves out an approved machine. Taking over the
     /// cluster with such a plan could change a machine.
-    pub(super) fn check(plan: &Plan) -> Result<(), Self> {
+    pub(super) fn check_plan(plan: &Plan) -> Result<(), Self> {
         if plan.lacks_control_plane() {
             return Err(Self::NoControlPlane(plan.blocked.clone()));
         }
@@ -75,7 +75,7 @@ impl AdoptError {
         Ok(())
     }
 
-    pub(super) fn bundle(defect: impl Display) -> Self {
+    pub(super) fn unusable_bundle(defect: impl Display) -> Self {
         Self::Bundle(defect.to_string())
     }
 

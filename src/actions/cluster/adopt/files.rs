@@ -18,8 +18,8 @@ use std::path::{Path, PathBuf};
 /// template.
 pub fn read_patches(folder: &Path) -> anyhow::Result<(Vec<OwnFile>, Vec<String>)> {
     ensure!(folder.is_dir(), "{} is not a folder", folder.display());
-    let (paths, others) = find_files(&[folder.to_owned()])?;
-    let mut unread = unread_patches(&paths, &others);
+    let (paths, other_entries) = find_files(&[folder.to_owned()])?;
+    let mut unread = unread_patches(&paths, &other_entries);
     ensure!(
         !paths.is_empty() || !unread.is_empty(),
         "{} has no file whose name ends with .yaml, .yml or .json",

@@ -3,7 +3,7 @@
 //!
 //! Until then, the controller cannot tell whether a difference comes from a new patch, or from
 //! objects that a restore has not brought back yet. A patch that the user adds too early would
-//! therefore have to wait for an acceptance.
+//! therefore not be applied until the user accepts it in the cluster's `spec.accept`.
 
 use crate::actions::api::object;
 use ichor_core::setup::adopt::{Adopted, Plan};
@@ -18,7 +18,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Waits for each machine of the plan, and returns the first machine that the controller has not
 /// confirmed in time. If all others are confirmed, returns the first paused machine, because the
 /// controller never compares a paused machine with its objects.
-pub async fn unmatched<'a>(client: &Client, plan: &'a Plan) -> Option<&'a Adopted> {
+pub async fn wait_for_first_unconfirmed<'a>(
+    client: &Client,
+    plan: &'a Plan,
+) -> Option<&'a Adopted> {
     let is_paused = |machine: &&Adopted| {
         [plan.cluster.spec.paused, machine.object.spec.paused].contains(&Some(true))
     };

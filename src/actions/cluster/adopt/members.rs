@@ -23,23 +23,25 @@ use std::net::IpAddr;
 const AT_ONCE: usize = 16;
 /// How many of a machine's own addresses are tried after the machine has responded at a shared
 /// address, such as a virtual IP.
-const TRIED_MAX: usize = 4;
+const OWN_ADDRESSES_MAX: usize = 4;
 /// Maximum length of a host name or version that a machine reports.
 const NAME_MAX: usize = 253;
+/// Maximum length of the Image Factory URL that a machine reports.
+const URL_MAX: usize = 256;
 
 /// Why a machine was not read.
-enum Unread {
+enum ReadFailure {
     Talos(TalosError),
     Config(String),
 }
 
 /// A machine as Talos's discovery or a Kubernetes Node lists it, before it is read.
-struct Listed {
+struct ListedMachine {
     name: String,
     addresses: Vec<IpAddr>,
 }
 
-impl Listed {
+impl ListedMachine {
     /// Returns the name and the internal IP addresses of a Node.
     fn of_node(node: &Node) -> Self {
         let addresses = node
@@ -77,9 +79,9 @@ pub(super) struct Finder<'a> {
     blocked: Vec<Blocked>,
     /// The addresses that the user, Talos or Kubernetes has listed as addresses of machines. An
     /// endpoint that is not among them may be a load balancer.
-    own: HashSet<IpAddr>,
+    machine_addresses: HashSet<IpAddr>,
     /// The number of machines that Talos has discovered. `None` if its discovery was not queried.
-    discovered: Option<usize>,
+    discovered_count: Option<usize>,
     notes: Vec<String>,
 }
 
@@ -91,27 +93,30 @@ impl<'a> Finder<'a> {
         request: &'a Request,
         stored: &Stored,
     ) -> Result<Self, AdoptError> {
-        let (endpoints, mut own) = match &request.members {
+        let (endpoints, mut machine_addresses) = match &request.members {
             Members::Find { endpoints, nodes } => (endpoints.clone(), nodes.clone()),
             Members::Only(nodes) => (Vec::new(), nodes.clone()),
             Members::Add(node) => (Vec::new(), vec![*node]),
         };
         let finds_others = matches!(request.members, Members::Find { .. });
         if finds_others {
-            own.extend(watched_addresses(stored));
+            machine_addresses.extend(watched_addresses(stored));
         }
-        let addresses: BTreeSet<_> = endpoints.into_iter().chain(own.clone()).collect();
+        let addresses: BTreeSet<_> = endpoints
+            .into_iter()
+            .chain(machine_addresses.clone())
+            .collect();
         let mut finder = Self {
             dialer,
             credential: &request.credential,
             members: Vec::new(),
             blocked: Vec::new(),
-            own: own.into_iter().collect(),
-            discovered: None,
+            machine_addresses: machine_addresses.into_iter().collect(),
+            discovered_count: None,
             notes: Vec::new(),
         };
         let reads: Vec<_> = stream::iter(addresses)
-            .map(|address| finder.read_at(address))
+            .map(|address| finder.read_preferring_own_address(address))
             .buffered(AT_ONCE)
             .collect()
             .await;
@@ -119,7 +124,7 @@ impl<'a> Finder<'a> {
         for (address, read) in reads {
             match read {
                 Ok(member) => {
-                    if member.address != address && finder.own.contains(&address) {
+                    if member.address != address && finder.machine_addresses.contains(&address) {
                         finder.notes.push(format!(
                             "{address} does not belong to {}, so Ichor uses its own address {}",
                             member.name, member.address
@@ -127,7 +132,7 @@ impl<'a> Finder<'a> {
                     }
                     finder.members.push(member);
                 }
-                Err(Unread::Talos(error)) if !finder.own.contains(&address) => {
+                Err(ReadFailure::Talos(error)) if !finder.machine_addresses.contains(&address) => {
                     finder
                         .notes
                         .push(format!("an endpoint was not read: {error}"));
@@ -135,7 +140,7 @@ impl<'a> Finder<'a> {
                 }
                 Err(unread) => {
                     finder.block(address.to_string(), address, &unread);
-                    if let Unread::Talos(error) = unread {
+                    if let ReadFailure::Talos(error) = unread {
                         failure.get_or_insert(error);
                     }
                 }
@@ -166,7 +171,7 @@ impl<'a> Finder<'a> {
     /// machines of the Nodes are read instead. Otherwise, a note names the Nodes that Talos has not
     /// discovered, because its discovery forgets machines that are off.
     pub(super) async fn add_nodes(&mut self, client: Option<&Client>) {
-        let Some(discovered) = self.discovered.take() else {
+        let Some(discovered) = self.discovered_count.take() else {
             return;
         };
         let list = async {
@@ -174,10 +179,14 @@ impl<'a> Finder<'a> {
             let all = ListParams::default();
             bounded("reading the Nodes", nodes.list(&all)).await.ok()
         };
+        // Talos counts the machine that was asked among the discovered machines.
         let has_discovered_others = discovered >= 2;
         match list.await {
             Some(nodes) if has_discovered_others => self.note_undiscovered(&nodes.items),
-            Some(nodes) => self.add(nodes.iter().map(Listed::of_node).collect()).await,
+            Some(nodes) => {
+                self.read_listed(nodes.iter().map(ListedMachine::of_node).collect())
+                    .await
+            }
             None if has_discovered_others => {}
             None => {
                 let note = "Talos has discovered no other machines. If the cluster has more, name them with --nodes";
@@ -188,14 +197,14 @@ impl<'a> Finder<'a> {
 
     /// Adds a note that names the Nodes at whose addresses no machine is known.
     fn note_undiscovered(&mut self, nodes: &[Node]) {
-        let is_found = |node: &Listed| {
+        let is_found = |node: &ListedMachine| {
             node.addresses
                 .iter()
-                .any(|address| self.own.contains(address))
+                .any(|address| self.machine_addresses.contains(address))
         };
         let undiscovered: Vec<_> = nodes
             .iter()
-            .map(Listed::of_node)
+            .map(ListedMachine::of_node)
             .filter(|node| !is_found(node))
             .map(|node| printable(&node.name, NAME_MAX))
             .collect();
@@ -210,10 +219,11 @@ impl<'a> Finder<'a> {
     /// Ends the search. If a machine was read at several addresses, keeps the best address: first
     /// one that belongs to the machine alone, then one that was listed as a machine's address.
     pub(super) fn finish(mut self) -> Found {
+        // `false` sorts first, so the best address of each machine comes first and is kept.
         let rank = |member: &Member| {
             (
                 !member.is_at_own_address(),
-                !self.own.contains(&member.address),
+                !self.machine_addresses.contains(&member.address),
             )
         };
         self.members.sort_by_key(rank);
@@ -239,31 +249,38 @@ impl<'a> Finder<'a> {
             connection.cluster_members().await
         };
         let discovered = list.await.map_err(AdoptError::Machine)?;
-        self.discovered = Some(discovered.len());
-        let listed = discovered.into_iter().map(|member| Listed {
+        self.discovered_count = Some(discovered.len());
+        let listed = discovered.into_iter().map(|member| ListedMachine {
             name: printable(&member.hostname, NAME_MAX),
             addresses: member.addresses,
         });
-        self.add(listed.collect()).await;
+        self.read_listed(listed.collect()).await;
         Ok(())
     }
 
     /// Reads the listed machines that were not tried yet. The addresses of each machine are tried
     /// in the order of their distance from the first address that responded.
-    async fn add(&mut self, mut listed: Vec<Listed>) {
+    async fn read_listed(&mut self, mut listed: Vec<ListedMachine>) {
         let read = self.members.iter().map(|member| member.address);
-        let near = read.clone().next();
+        let first_responder = read.clone().next();
         let tried: HashSet<_> = read
             .chain(self.blocked.iter().map(|machine| machine.address))
             .collect();
-        listed.retain_mut(|Listed { addresses, .. }| {
+        for ListedMachine { addresses, .. } in &mut listed {
             addresses.retain(|address| !network::is_link_local(*address));
-            addresses.sort_by_key(|address| near.map(|near| distance(near, *address)));
-            self.own.extend(addresses.iter());
-            !addresses.iter().any(|address| tried.contains(address))
+            addresses.sort_by_key(|address| {
+                first_responder.map(|first_responder| distance(first_responder, *address))
+            });
+            self.machine_addresses.extend(addresses.iter());
+        }
+        listed.retain(|machine| {
+            !machine
+                .addresses
+                .iter()
+                .any(|address| tried.contains(address))
         });
         let reads: Vec<_> = stream::iter(listed)
-            .map(|machine| self.read_any(machine))
+            .map(|machine| self.read_at_any_address(machine))
             .buffered(AT_ONCE)
             .collect()
             .await;
@@ -281,11 +298,14 @@ impl<'a> Finder<'a> {
     /// The first address that belongs to the responding machine alone is used. Without such an
     /// address, the first failure is returned. A shared address is used only if nothing has failed,
     /// because it may have moved to another machine since it was listed.
-    async fn read_any(&self, listed: Listed) -> Option<(String, IpAddr, Result<Member, Unread>)> {
+    async fn read_at_any_address(
+        &self,
+        listed: ListedMachine,
+    ) -> Option<(String, IpAddr, Result<Member, ReadFailure>)> {
         let mut failure = None;
         let mut shared = None;
         for address in listed.addresses {
-            match self.read(address).await {
+            match self.read_machine(address).await {
                 Ok((member, _)) if member.is_at_own_address() => {
                     return Some((listed.name, address, Ok(member)));
                 }
@@ -295,7 +315,7 @@ impl<'a> Finder<'a> {
         }
         let (address, read) = match failure {
             Some(failure) => failure,
-            None => self.read_at(shared?).await,
+            None => self.read_preferring_own_address(shared?).await,
         };
         Some((listed.name, address, read))
     }
@@ -303,15 +323,18 @@ impl<'a> Finder<'a> {
     /// Reads the machine that responds at an address, and returns that address with the result. If
     /// the address is a load balancer or a floating address, reads the machine again at one of its
     /// own addresses.
-    async fn read_at(&self, address: IpAddr) -> (IpAddr, Result<Member, Unread>) {
-        let (mut member, floating) = match self.read(address).await {
+    async fn read_preferring_own_address(
+        &self,
+        address: IpAddr,
+    ) -> (IpAddr, Result<Member, ReadFailure>) {
+        let (mut member, floating) = match self.read_machine(address).await {
             Ok((member, floating)) if !member.is_at_own_address() => (member, floating),
             read => return (address, read.map(|(member, _)| member)),
         };
         let mut candidates = member.own_addresses();
         candidates.sort_by_key(|candidate| distance(address, *candidate));
-        for candidate in candidates.into_iter().take(TRIED_MAX) {
-            if let Ok((direct, _)) = self.read(candidate).await
+        for candidate in candidates.into_iter().take(OWN_ADDRESSES_MAX) {
+            if let Ok((direct, _)) = self.read_machine(candidate).await
                 && direct.identity.compare(&member.identity) == IdentityMatch::Same
             {
                 return (address, Ok(direct));
@@ -320,7 +343,7 @@ impl<'a> Finder<'a> {
         // None of the machine's own addresses is reachable. If this address was listed as that of a
         // machine and does not float, assume that a router translates it for this machine alone
         // (NAT). The machine itself cannot know such an address.
-        if self.own.contains(&address) && !floating.contains(&address) {
+        if self.machine_addresses.contains(&address) && !floating.contains(&address) {
             member.addresses.push(address);
         }
         (address, Ok(member))
@@ -328,7 +351,7 @@ impl<'a> Finder<'a> {
 
     /// Reads a machine over a single connection, so that all values come from the same machine
     /// [same-connection]. Also returns the floating addresses that the machine has now.
-    async fn read(&self, address: IpAddr) -> Result<(Member, Vec<IpAddr>), Unread> {
+    async fn read_machine(&self, address: IpAddr) -> Result<(Member, Vec<IpAddr>), ReadFailure> {
         let reads = async {
             let node = self.dialer.connect(address, self.credential).await?;
             tokio::try_join!(
@@ -343,7 +366,7 @@ impl<'a> Finder<'a> {
         };
         let read = Box::pin(reads).await;
         let (identity, hostname, version, text, disks, addresses, image) =
-            read.map_err(Unread::Talos)?;
+            read.map_err(ReadFailure::Talos)?;
         let config = Config::parse(&text.unwrap_or_default());
         let system = disks.into_iter().find(|disk| disk.system);
         let member = Member {
@@ -353,18 +376,18 @@ impl<'a> Finder<'a> {
             identity: machine_identity(&identity),
             talos_version: printable(&version.tag, NAME_MAX),
             image: crate::access::boot_image(&image),
-            factory: ichor_core::common::text::field(&image.factory_url, 256),
+            factory: ichor_core::common::text::field(&image.factory_url, URL_MAX),
             system_disk: system.map(|disk| disk.device),
-            config: config.map_err(|error| Unread::Config(error.to_string()))?,
+            config: config.map_err(|error| ReadFailure::Config(error.to_string()))?,
         };
         Ok((member, addresses.floating))
     }
 
     /// Records that a machine cannot be adopted, because it could not be read.
-    fn block(&mut self, name: String, address: IpAddr, unread: &Unread) {
+    fn block(&mut self, name: String, address: IpAddr, unread: &ReadFailure) {
         let cause = Cause::Other(match unread {
-            Unread::Talos(error) => format!("it cannot be read: {error}"),
-            Unread::Config(why) => format!("Ichor cannot read its configuration: {why}"),
+            ReadFailure::Talos(error) => format!("it cannot be read: {error}"),
+            ReadFailure::Config(why) => format!("Ichor cannot read its configuration: {why}"),
         });
         self.blocked.push(Blocked {
             name,

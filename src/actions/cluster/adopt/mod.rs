@@ -13,10 +13,10 @@ mod rivals;
 mod stored;
 mod write;
 
-pub use credential::{credential_from_bundle, unexpired};
+pub use credential::{credential_from_bundle, renew_if_expired};
 pub use error::AdoptError;
 pub use files::{errors_in, read_patches, write_files};
-pub use matched::unmatched;
+pub use matched::wait_for_first_unconfirmed;
 pub use stored::check_installed;
 pub use write::write;
 
@@ -132,30 +132,31 @@ pub async fn plan(
         return Err(AdoptError::NoCluster(request.cluster.clone()));
     }
     let mut finder = Finder::start(dialer, request, &stored).await?;
-    let is_stored = stored_bundle.is_some();
-    let text = match stored_bundle.or_else(|| request.bundle.clone()) {
-        Some(text) => text,
-        None => bundle_of(finder.members(), finder.blocked())?,
+    let is_bundle_stored = stored_bundle.is_some();
+    let bundle_text = match stored_bundle.or_else(|| request.bundle.clone()) {
+        Some(bundle_text) => bundle_text,
+        None => bundle_from_control_plane(finder.members(), finder.blocked())?,
     };
-    let bundle = SecretsBundle::parse(text.as_bytes()).map_err(AdoptError::bundle)?;
-    let secrets = Secrets::parse(&text).map_err(AdoptError::bundle)?;
+    let bundle =
+        SecretsBundle::parse(bundle_text.as_bytes()).map_err(AdoptError::unusable_bundle)?;
+    let secrets = Secrets::parse(&bundle_text).map_err(AdoptError::unusable_bundle)?;
     let ca = bundle
         .kubernetes_ca(clock::now())
-        .map_err(AdoptError::bundle)?
+        .map_err(AdoptError::unusable_bundle)?
         .certificate_der()
         .to_vec();
     // The client belongs to the adopted cluster if its API server has the CA of the bundle.
-    let own_client = kubernetes
+    let adopted_cluster_client = kubernetes
         .filter(|api| api.roots.contains(&ca))
         .map(|api| api.client);
-    finder.add_nodes(own_client).await;
+    finder.add_nodes(adopted_cluster_client).await;
     let Found {
         members,
         mut unread,
         notes,
     } = finder.finish();
     let stored_spec = stored.cluster.as_ref().map(|cluster| &cluster.spec);
-    let detected_access = if own_client.is_some() {
+    let detected_access = if adopted_cluster_client.is_some() {
         AccessMode::OwnCluster
     } else {
         AccessMode::Bundle
@@ -184,15 +185,15 @@ pub async fn plan(
     plan.blocked.append(&mut unread);
     plan.notes.extend(notes);
     plan.notes
-        .extend(rivals::warnings(own_client, &members).await);
-    AdoptError::check(&plan)?;
+        .extend(rivals::warnings(adopted_cluster_client, &members).await);
+    AdoptError::check_plan(&plan)?;
     // Check a new TalosCluster here, because admission never sees it if the user asks only for a
     // dry run or for files.
     if stored.cluster.is_none() {
         let checked = Box::pin(check_object(&manifest(&plan.cluster))).await;
         checked.map_err(|error| AdoptError::InvalidCluster(error.to_string()))?;
     }
-    let bundle = (!is_stored).then_some(text);
+    let bundle = (!is_bundle_stored).then_some(bundle_text);
     Ok(Adoption { plan, bundle })
 }
 
@@ -201,17 +202,17 @@ pub async fn plan(
 /// The name contains a hash of the keys, so that different keys never replace each other. The
 /// Secret of a deleted cluster with the same name may be the only copy of that cluster's keys.
 fn bundle_secret_name(cluster: &str, secrets: &Secrets) -> String {
-    let keys = if secrets.has_entries() {
+    let keys_hash = if secrets.has_entries() {
         hash(&secrets.to_yaml())
     } else {
         Keys::of_bundle(secrets).hash()
     };
-    format!("{cluster}-bundle-{keys:.8}")
+    format!("{cluster}-bundle-{keys_hash:.8}")
 }
 
 /// Takes the secrets bundle from a control plane. If no control plane was read, the error lists the
 /// `unread` machines, because they are the likely cause.
-fn bundle_of<'a>(
+fn bundle_from_control_plane<'a>(
     members: impl Iterator<Item = &'a Member>,
     unread: &[Blocked],
 ) -> Result<String, AdoptError> {

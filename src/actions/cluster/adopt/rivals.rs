@@ -6,12 +6,12 @@ use ichor_machineconfig::Config;
 use kube::Client;
 
 /// The name and the API group of each known upgrade controller.
-const CONTROLLERS: [(&str, &str); 2] = [
+const UPGRADE_CONTROLLERS: [(&str, &str); 2] = [
     ("tuppr", "tuppr.home-operations.com"),
     ("system-upgrade-controller", "upgrade.cattle.io"),
 ];
 
-const DANGER: &str = "Two controllers that upgrade and reboot machines can take etcd's quorum. Remove it before Ichor starts an operation";
+const QUORUM_WARNING: &str = "Two controllers that upgrade and reboot machines can take etcd's quorum. Remove it before Ichor starts an operation";
 
 /// Returns warnings about other upgrade controllers in the adopted cluster.
 ///
@@ -27,27 +27,30 @@ pub(super) async fn warnings(client: Option<&Client>, members: &[Member]) -> Vec
             .iter()
             .map(|group| group.name.as_str())
             .collect();
-        return installed(&groups);
+        return warnings_for_api_groups(&groups);
     }
-    if !members.iter().any(|member| admits_pods(&member.config)) {
+    if !members
+        .iter()
+        .any(|member| grants_admin_to_pods(&member.config))
+    {
         return Vec::new();
     }
     vec![format!(
-        "Pods of the cluster may use the Talos API as os:admin, which tuppr and system-upgrade-controller need. Check whether one is installed. {DANGER}"
+        "Pods of the cluster may use the Talos API as os:admin, which tuppr and system-upgrade-controller need. Check whether one is installed. {QUORUM_WARNING}"
     )]
 }
 
 /// Returns a warning for each known controller whose API group is among `groups`.
-fn installed(groups: &[&str]) -> Vec<String> {
-    CONTROLLERS
+fn warnings_for_api_groups(groups: &[&str]) -> Vec<String> {
+    UPGRADE_CONTROLLERS
         .iter()
         .filter(|(_, group)| groups.contains(group))
-        .map(|(name, _)| format!("{name} is installed in the cluster. {DANGER}"))
+        .map(|(name, _)| format!("{name} is installed in the cluster. {QUORUM_WARNING}"))
         .collect()
 }
 
 /// Whether a machine configuration lets Pods use the Talos API with the role `os:admin`.
-fn admits_pods(config: &Config) -> bool {
+fn grants_admin_to_pods(config: &Config) -> bool {
     config.documents().iter().any(|document| {
         let settings = match document.kind() {
             "KubeTalosAPIAccessConfig" => document.value(),
@@ -69,16 +72,16 @@ mod tests {
             ("tuppr.home-operations.com", "tuppr "),
             ("upgrade.cattle.io", "system-upgrade-controller "),
         ] {
-            let found = installed(&["apps", group]);
+            let found = warnings_for_api_groups(&["apps", group]);
             assert!(found.len() == 1 && found[0].starts_with(name), "{found:?}");
         }
-        assert!(installed(&["apps", "helm.cattle.io"]).is_empty());
+        assert!(warnings_for_api_groups(&["apps", "helm.cattle.io"]).is_empty());
         for (role, want) in [("os:admin", true), ("os:etcd:backup", false)] {
             let text = format!(
                 "machine: {{features: {{kubernetesTalosAPIAccess: {{enabled: true, allowedRoles: [\"{role}\"]}}}}}}"
             );
             assert_eq!(
-                admits_pods(&Config::parse(&text).expect("a configuration")),
+                grants_admin_to_pods(&Config::parse(&text).expect("a configuration")),
                 want
             );
         }

@@ -14,11 +14,13 @@ use kube::{Api, Client};
 use std::time::Duration;
 
 /// Maximum number of attempts to read a list, one second apart.
-const ATTEMPTS: u32 = 30;
+const LIST_ATTEMPTS: u32 = 30;
 
 /// Fails unless Ichor's CRDs are installed and the user may list the TalosClusters.
 pub async fn check_installed(client: &Client, namespace: &str) -> Result<(), ActionError> {
-    list::<TalosCluster>(client, namespace).await.map(drop)
+    list_with_retries::<TalosCluster>(client, namespace)
+        .await
+        .map(drop)
 }
 
 /// Returns the stored objects, and the text of the cluster's secrets bundle if the TalosCluster and
@@ -30,7 +32,7 @@ pub(super) async fn read(
     let namespace = &request.namespace;
     let clusters: Api<TalosCluster> = Api::namespaced(client.clone(), namespace);
     let secrets: Api<Secret> = Api::namespaced(client.clone(), namespace);
-    let mut patches: Vec<TalosConfigPatch> = list(client, namespace).await?;
+    let mut patches: Vec<TalosConfigPatch> = list_with_retries(client, namespace).await?;
     for spec in patches.iter_mut().map(|patch| &mut patch.spec) {
         if let Some(secret) = &spec.secret_ref
             && spec.cluster_ref.name == request.cluster
@@ -56,21 +58,24 @@ pub(super) async fn read(
         && cluster.rotated_cas().all().next().is_some()
     {
         let current = read_bundle(client, cluster).await;
-        bundle = Some(current.map_err(AdoptError::bundle)?);
+        bundle = Some(current.map_err(AdoptError::unusable_bundle)?);
     }
     let bundle = bundle.map(|bytes| ichor_certs::file::decode(&bytes).map(|text| text.to_string()));
     let stored = Stored {
         cluster,
-        machines: list(client, namespace).await?,
+        machines: list_with_retries(client, namespace).await?,
         patches,
-        storages: list(client, namespace).await?,
+        storages: list_with_retries(client, namespace).await?,
     };
-    Ok((stored, bundle.transpose().map_err(AdoptError::bundle)?))
+    Ok((
+        stored,
+        bundle.transpose().map_err(AdoptError::unusable_bundle)?,
+    ))
 }
 
 /// Lists the objects of a kind, and retries on "429 Too Many Requests". Just after Ichor was
 /// installed, the API server responds with that status until it has a cache for the kind.
-async fn list<K: Namespaced + InPart>(
+async fn list_with_retries<K: Namespaced + InPart>(
     client: &Client,
     namespace: &str,
 ) -> Result<Vec<K>, ActionError> {
@@ -79,7 +84,7 @@ async fn list<K: Namespaced + InPart>(
     let objects = loop {
         match object::list::<K>(client, namespace, &all).await {
             Err(ActionError::Kube(kube::Error::Api(status)))
-                if status.code == 429 && attempt < ATTEMPTS =>
+                if status.code == 429 && attempt < LIST_ATTEMPTS =>
             {
                 attempt += 1;
                 tokio::time::sleep(Duration::from_secs(1)).await;

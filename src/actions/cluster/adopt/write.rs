@@ -1,7 +1,8 @@
 //! Stores the objects of an adoption in the API server.
 //!
-//! The cluster's `spec.manage` is set last. So the objects of an unfinished adoption have no effect
-//! on any machine, and the next adoption replaces them.
+//! The controller changes no machine until the cluster's `spec.manage` is true, and that field is
+//! set last. The objects of an unfinished adoption therefore have no effect, and the next adoption
+//! replaces them.
 
 use super::{AdoptError, Adoption};
 use crate::actions::api::error::{ActionError, bounded};
@@ -21,6 +22,13 @@ const AT_ONCE: usize = 4;
 /// has just updated the object's status.
 const ATTEMPTS: u32 = 10;
 
+/// Whether a write is only tested by the API server, or really stored.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Mode {
+    DryRun,
+    Store,
+}
+
 /// An object that admission has rejected.
 struct Refusal {
     /// The names of the TalosMachines that cannot be adopted without the object.
@@ -36,7 +44,7 @@ pub async fn write(client: &Client, adoption: Adoption) -> Result<Plan, AdoptErr
     if plan.takes_over {
         // Test the last write with a dry run before anything is stored, because the user may lack
         // the permission to set `spec.manage`.
-        put(client, &plan.cluster, true).await?;
+        put(client, &plan.cluster, Mode::DryRun).await?;
     }
     if let Some(secret) = &bundle {
         put_secret(client, secret).await?;
@@ -44,7 +52,7 @@ pub async fn write(client: &Client, adoption: Adoption) -> Result<Plan, AdoptErr
     if plan.takes_over {
         let mut watched = plan.cluster.clone();
         watched.spec.manage = false;
-        put(client, &watched, false).await?;
+        put(client, &watched, Mode::Store).await?;
     }
     for patch in &plan.stale {
         delete_patch(client, patch).await?;
@@ -61,12 +69,12 @@ pub async fn write(client: &Client, adoption: Adoption) -> Result<Plan, AdoptErr
         let refused: Vec<_> = writes.buffered(AT_ONCE).try_collect().await?;
         refusals.extend(refused);
     }
-    block(&mut plan, refusals)?;
+    block_refused_machines(&mut plan, refusals)?;
     let writes = stream::iter(&plan.machines).map(|machine| put_machine(client, machine));
     let refusals = writes.buffered(AT_ONCE).try_collect().await?;
-    block(&mut plan, refusals)?;
+    block_refused_machines(&mut plan, refusals)?;
     if plan.takes_over {
-        put(client, &plan.cluster, false).await?;
+        put(client, &plan.cluster, Mode::Store).await?;
     }
     Ok(plan)
 }
@@ -122,18 +130,21 @@ fn adopted_secret(
 
 /// Blocks the machines that need a rejected object. Fails if the rest of the plan is no longer safe
 /// to write.
-fn block(plan: &mut Plan, refusals: Vec<Option<Refusal>>) -> Result<(), AdoptError> {
+fn block_refused_machines(
+    plan: &mut Plan,
+    refusals: Vec<Option<Refusal>>,
+) -> Result<(), AdoptError> {
     for Refusal { machines, why } in refusals.into_iter().flatten() {
         plan.block(&machines, &why);
     }
-    AdoptError::check(plan)
+    AdoptError::check_plan(plan)
 }
 
 async fn put_patch(client: &Client, patch: &Derived) -> Result<Option<Refusal>, AdoptError> {
     if let Some(secret) = patch_secret(patch) {
         put_secret(client, &secret).await?;
     }
-    let why = try_put(client, &patch.object).await?;
+    let why = put_or_get_refusal(client, &patch.object).await?;
     Ok(why.map(|why| Refusal {
         machines: patch.machines.clone(),
         why,
@@ -141,7 +152,7 @@ async fn put_patch(client: &Client, patch: &Derived) -> Result<Option<Refusal>, 
 }
 
 async fn put_machine(client: &Client, machine: &Adopted) -> Result<Option<Refusal>, AdoptError> {
-    let why = try_put(client, &machine.object).await?;
+    let why = put_or_get_refusal(client, &machine.object).await?;
     Ok(why.map(|why| Refusal {
         machines: vec![machine.object.name_any()],
         why,
@@ -151,8 +162,11 @@ async fn put_machine(client: &Client, machine: &Adopted) -> Result<Option<Refusa
 /// Writes an object, and returns the reason if the API server rejects it as invalid. Other
 /// failures, such as a busy webhook or missing permissions, are errors because they would affect
 /// every object.
-async fn try_put<K: Namespaced>(client: &Client, object: &K) -> Result<Option<String>, AdoptError> {
-    match put(client, object, false).await {
+async fn put_or_get_refusal<K: Namespaced>(
+    client: &Client,
+    object: &K,
+) -> Result<Option<String>, AdoptError> {
+    match put(client, object, Mode::Store).await {
         Err(ActionError::Kube(kube::Error::Api(status))) if status.code == 422 => {
             let kind = K::kind(&());
             let name = object.name_any();
@@ -172,12 +186,13 @@ async fn put_secret(client: &Client, secret: &Secret) -> Result<(), AdoptError> 
     {
         return Err(AdoptError::ForeignSecret(secret.name_any()));
     }
-    Ok(put(client, secret, false).await?)
+    Ok(put(client, secret, Mode::Store).await?)
 }
 
 /// Creates or replaces an object, and retries after a conflict. A replaced object keeps its
 /// metadata, and gains the labels of `object`.
-async fn put<K: Namespaced>(client: &Client, object: &K, dry_run: bool) -> Result<(), ActionError> {
+async fn put<K: Namespaced>(client: &Client, object: &K, mode: Mode) -> Result<(), ActionError> {
+    let dry_run = mode == Mode::DryRun;
     for _ in 0..ATTEMPTS {
         let written = match object::find(client, object).await? {
             None => object::create(client, object, dry_run).await,

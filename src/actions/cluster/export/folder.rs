@@ -28,16 +28,16 @@ impl Export {
     /// ignores them.
     pub fn write(&self, folder: &Path) -> Result<()> {
         let failed = || format!("writing {}", folder.display());
-        let is_free = match fs::read_dir(folder) {
+        let is_absent_or_empty = match fs::read_dir(folder) {
             Err(error) if error.kind() == ErrorKind::NotFound => true,
             entries => entries.with_context(failed)?.next().is_none(),
         };
         ensure!(
-            is_free,
+            is_absent_or_empty,
             "{} is not empty, and an export is never replaced; choose another folder with --out",
             folder.display()
         );
-        let draft = draft_of(folder).with_context(failed)?;
+        let draft = draft_path(folder).with_context(failed)?;
         let mut files = [(".gitignore", "*\n")].into_iter().chain(
             self.files
                 .iter()
@@ -66,7 +66,7 @@ impl Export {
 }
 
 /// Returns the path of the hidden draft folder, which is next to `folder`.
-fn draft_of(folder: &Path) -> Result<PathBuf> {
+fn draft_path(folder: &Path) -> Result<PathBuf> {
     let name = folder
         .file_name()
         .context("it has no name of its own; name a new folder with --out")?;

@@ -17,7 +17,7 @@ use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// JSON pointers to the fields that name a Secret, except for the Secret of the secrets bundle.
-const SECRET_NAMES: [&str; 2] = [
+const SECRET_NAME_POINTERS: [&str; 2] = [
     "/spec/secretRef/name",
     "/spec/destination/s3/credentialsSecretRef/name",
 ];
@@ -32,19 +32,19 @@ pub async fn for_git(client: &Client, cluster: &TalosCluster) -> Result<GitFolde
         "cluster {name} is in the middle of a rotation. Finish it with ichor cluster rotate-ca"
     );
     let secrets: Api<Secret> = Api::namespaced(client.clone(), &namespace);
-    let read = async |secret: &str| {
+    let read_secret = async |secret: &str| {
         let found = bounded("reading a Secret", secrets.get_opt(secret)).await?;
         found.with_context(|| {
             format!("Secret {secret} does not exist. Create it, or delete the object that names it")
         })
     };
     // After a rotation, the stored Secret still has the old CAs. Export it with the current CAs.
-    let keys = read_bundle(client, cluster).await?;
-    let mut bundle = read(&cluster.spec.secrets_bundle_ref.name).await?;
+    let current_bundle = read_bundle(client, cluster).await?;
+    let mut bundle = read_secret(&cluster.spec.secrets_bundle_ref.name).await?;
     bundle
         .data
         .get_or_insert_default()
-        .insert(BUNDLE_KEY.to_owned(), ByteString(keys));
+        .insert(BUNDLE_KEY.to_owned(), ByteString(current_bundle));
     let mut folder = GitFolder {
         bundle: Some(bundle),
         secrets: Vec::new(),
@@ -65,7 +65,7 @@ pub async fn for_git(client: &Client, cluster: &TalosCluster) -> Result<GitFolde
             folder.hosts.insert(machine.name_any(), machine.label());
         }
         secret_names.extend(
-            SECRET_NAMES
+            SECRET_NAME_POINTERS
                 .iter()
                 .filter_map(|field| Some(object.data.pointer(field)?.as_str()?.to_owned())),
         );
@@ -77,7 +77,7 @@ pub async fn for_git(client: &Client, cluster: &TalosCluster) -> Result<GitFolde
     }
     secret_names.remove(&cluster.spec.secrets_bundle_ref.name);
     for secret in secret_names {
-        folder.secrets.push(read(&secret).await?);
+        folder.secrets.push(read_secret(&secret).await?);
     }
     Ok(folder)
 }
@@ -87,12 +87,13 @@ pub async fn for_git(client: &Client, cluster: &TalosCluster) -> Result<GitFolde
 pub async fn outside_git(client: &Client, cluster: &TalosCluster) -> Vec<Row> {
     const LABEL: &str = "overrides";
     let namespace = cluster.namespace().unwrap_or_default();
-    let all = match Declared::list(client, &namespace, &cluster.name_any()).await {
-        Ok(all) => all,
+    let objects = match Declared::list(client, &namespace, &cluster.name_any()).await {
+        Ok(objects) => objects,
         // A viewer may not read patches, and could not remove an override either.
         Err(error) if error.downcast_ref().is_some_and(ActionError::is_forbidden) => {
             return Vec::new();
         }
+        // Report the failure only if a GitOps tool manages the cluster.
         Err(error) => {
             if gitops::tool(&cluster.metadata).is_none() {
                 return Vec::new();
@@ -101,7 +102,7 @@ pub async fn outside_git(client: &Client, cluster: &TalosCluster) -> Vec<Row> {
         }
     };
     let mut rows = Vec::new();
-    for declared in all.iter().filter(|declared| declared.tool().is_some()) {
+    for declared in objects.iter().filter(|declared| declared.tool().is_some()) {
         let pointers = fields::outside_git(&json!(declared.object));
         if pointers.is_empty() {
             continue;

@@ -9,7 +9,7 @@ pub use folder::{OBJECTS, TALOSCONFIG, read_file};
 pub use git::{for_git, outside_git};
 pub use objects::Declared;
 
-use crate::actions::config::{self, Access, Answers, ClusterObjects};
+use crate::actions::config::{self, Access, ClusterObjects, RunningConfigs};
 use crate::actions::credentials::{self, ClientConfig};
 use crate::runtime::clock;
 use anyhow::{Context as _, Result, anyhow, ensure};
@@ -28,7 +28,7 @@ use kube::{Client, ResourceExt as _};
 use std::collections::BTreeMap;
 
 /// Validity of the exported talosconfig. talosctl also uses one year.
-const LIFE: SignedDuration = SignedDuration::from_hours(365 * 24);
+const TALOSCONFIG_VALIDITY: SignedDuration = SignedDuration::from_hours(365 * 24);
 
 /// The files of an export. The type does not implement `Debug`, because the files contain keys.
 pub struct Export {
@@ -57,7 +57,7 @@ impl Export {
         let mut objects = config::read_cluster(client, cluster.clone()).await?;
         let unread = config::read_secrets(client, &namespace, &mut objects.patches).await?;
         let machines: Vec<_> = objects.machines.iter().collect();
-        let answers = Answers::read(&machines, &access.credential, &secrets, dialer).await.map_err(|error| {
+        let running_configs = RunningConfigs::read(&machines, &access.credential, &secrets, dialer).await.map_err(|error| {
             anyhow!("{error}. Store the bundle that the cluster uses ({COMPLETE_BUNDLE}), or correct spec.endpoint")
         })?;
 
@@ -67,7 +67,7 @@ impl Export {
             &name,
             addresses,
             TalosRole::Admin,
-            LIFE,
+            TALOSCONFIG_VALIDITY,
             now,
         )?;
         let mut export = Self {
@@ -77,28 +77,28 @@ impl Export {
                 .map(|patch| format!("the export lacks {patch}"))
                 .collect(),
         };
-        export.add(TALOSCONFIG, talosconfig.text()?);
+        export.add_file(TALOSCONFIG, talosconfig.text()?);
         let manifests: String = Declared::list(client, &namespace, &name)
             .await?
             .iter()
             .map(|declared| declared.text.as_str())
             .collect();
-        export.add(OBJECTS, manifests);
+        export.add_file(OBJECTS, manifests);
         // Write the bundle in talosctl's format, because the stored text may have the format of
         // another tool.
-        export.add("secrets.yaml", secrets.to_yaml());
-        export.add_declarations(&objects);
+        export.add_file("secrets.yaml", secrets.to_yaml());
+        export.add_patches_and_schematics(&objects);
         let mut sections = Vec::new();
         for machine in &objects.machines {
-            let own = answers.objects(&objects, machine);
+            let machine_objects = running_configs.objects_to_render(&objects, machine);
             sections.extend(export.add_machine(
                 &file_name(machine, &objects.machines),
-                &own,
-                answers.of(machine),
+                &machine_objects,
+                running_configs.config_of(machine),
                 &secrets,
             ));
         }
-        export.add(folder::README, readme::text(cluster, &sections));
+        export.add_file(folder::README, readme::text(cluster, &sections));
         Ok(export)
     }
 
@@ -106,30 +106,30 @@ impl Export {
         self.warnings.push(format!("machine {machine}: {text}"));
     }
 
-    fn add(&mut self, path: &str, text: String) {
+    fn add_file(&mut self, path: &str, text: String) {
         self.files.insert(path.to_owned(), text);
     }
 
     /// Adds the patches and the schematics with their original text, including comments.
-    fn add_declarations(&mut self, objects: &ClusterObjects) {
+    fn add_patches_and_schematics(&mut self, objects: &ClusterObjects) {
         for patch in objects
             .patches
             .iter()
             .filter(|patch| !is_unread(&patch.spec))
         {
-            self.add(
+            self.add_file(
                 &format!("patches/{}.yaml", patch.name_any()),
                 patch.spec.patch.clone(),
             );
         }
         if let Some(text) = &objects.cluster.spec.schematic {
-            self.add("schematics/cluster.yaml", text.clone());
+            self.add_file("schematics/cluster.yaml", text.clone());
         }
         for machine in &objects.machines {
             if let Some(install) = &machine.spec.install
                 && let Some(text) = &install.schematic
             {
-                self.add(
+                self.add_file(
                     &format!(
                         "schematics/machine-{}.yaml",
                         file_name(machine, &objects.machines)
@@ -147,15 +147,15 @@ impl Export {
         &mut self,
         name: &str,
         objects: &Objects,
-        runs: Result<&Config, String>,
+        running: Result<&Config, String>,
         secrets: &Secrets,
     ) -> Option<String> {
-        let rendered = config::render(objects, runs.as_ref().ok().copied(), Some(secrets));
-        let (config, warning) = match (runs, &rendered) {
-            (Ok(runs), Ok(rendered)) => {
+        let rendered = config::render(objects, running.as_ref().ok().copied(), Some(secrets));
+        let (config, warning) = match (running, &rendered) {
+            (Ok(running), Ok(rendered)) => {
                 let paths: Vec<_> = objects
                     .concealed()
-                    .diff(runs, rendered)
+                    .diff(running, rendered)
                     .into_iter()
                     .map(|difference| difference.path)
                     .collect();
@@ -163,10 +163,10 @@ impl Export {
                     "its objects differ in {}; the export has what it runs",
                     listed(&paths)
                 );
-                (Some(runs), (!paths.is_empty()).then_some(text))
+                (Some(running), (!paths.is_empty()).then_some(text))
             }
-            (Ok(runs), Err(error)) => (
-                Some(runs),
+            (Ok(running), Err(error)) => (
+                Some(running),
                 Some(format!("the export has what it runs, because {error}")),
             ),
             (Err(why), Ok(rendered)) => (
@@ -193,12 +193,12 @@ impl Export {
         }
 
         let config = config?;
-        self.add(&format!("machines/{name}.yaml"), config.to_yaml());
+        self.add_file(&format!("machines/{name}.yaml"), config.to_yaml());
         let recipe = recipe::of(objects, config, secrets);
         if let Some(recipe) = &recipe
             && !recipe.own.is_empty()
         {
-            self.add(&format!("settings/{name}.yaml"), recipe.own.clone());
+            self.add_file(&format!("settings/{name}.yaml"), recipe.own.clone());
         }
         Some(readme::section(name, objects, recipe.as_ref()))
     }

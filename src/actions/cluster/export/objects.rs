@@ -1,4 +1,4 @@
-//! Lists the objects that declare a cluster.
+//! Lists the stored objects that make up a cluster, for exporting or deleting them.
 
 use crate::actions::api::gitops;
 use crate::actions::api::object::{self, Namespaced};
@@ -9,7 +9,7 @@ use kube::api::{ApiResource, DynamicObject, ListParams};
 use kube::{Client, ResourceExt as _};
 use serde_json::json;
 
-/// An object that declares a part of a cluster.
+/// A stored TalosCluster, or a machine, backup, TalosStorage or patch that belongs to it.
 #[derive(Debug)]
 pub struct Declared {
     /// The kind of the object.
@@ -25,11 +25,11 @@ impl Declared {
     /// machine. The TalosCluster comes first: while it exists, the controller would remove the
     /// settings of a deleted patch from the machines.
     pub async fn list(client: &Client, namespace: &str, cluster: &str) -> Result<Vec<Self>> {
-        let mut all = of_kind::<TalosCluster>(client, namespace, cluster).await?;
-        all.extend(of_kind::<TalosMachine>(client, namespace, cluster).await?);
-        all.extend(of_kind::<TalosEtcdBackup>(client, namespace, cluster).await?);
-        all.extend(of_kind::<TalosStorage>(client, namespace, cluster).await?);
-        all.extend(of_kind::<TalosConfigPatch>(client, namespace, cluster).await?);
+        let mut all = list_kind::<TalosCluster>(client, namespace, cluster).await?;
+        all.extend(list_kind::<TalosMachine>(client, namespace, cluster).await?);
+        all.extend(list_kind::<TalosEtcdBackup>(client, namespace, cluster).await?);
+        all.extend(list_kind::<TalosStorage>(client, namespace, cluster).await?);
+        all.extend(list_kind::<TalosConfigPatch>(client, namespace, cluster).await?);
         Ok(all)
     }
 
@@ -49,7 +49,7 @@ impl Declared {
 }
 
 /// Lists the objects of kind `K` that belong to a cluster.
-async fn of_kind<K: Namespaced>(
+async fn list_kind<K: Namespaced>(
     client: &Client,
     namespace: &str,
     cluster: &str,
@@ -63,7 +63,7 @@ async fn of_kind<K: Namespaced>(
         }
         let metadata =
             json!({"name": object.name_any(), "namespace": namespace, "labels": object.labels()});
-        let plain = json!({
+        let manifest = json!({
             "apiVersion": resource.api_version,
             "kind": resource.kind,
             "metadata": metadata,
@@ -71,7 +71,7 @@ async fn of_kind<K: Namespaced>(
         });
         found.push(Declared {
             resource: resource.clone(),
-            text: documents([plain])?,
+            text: documents([manifest])?,
             object,
         });
     }

@@ -49,19 +49,19 @@ pub(super) fn section(name: &str, objects: &Objects, recipe: Option<&Recipe<'_>>
         .dial_endpoint()
         .and_then(|endpoint| endpoint.parse::<NodeAddress>().ok())
         .map_or("ADDRESS".to_owned(), |address| address.to_string());
-    let (remark, generate) = match recipe {
+    let (remark, command) = match recipe {
         Some(recipe) if recipe.patches.is_empty() && !objects.patches.is_empty() => (
             "With talosctl, your patches do not give this configuration, so one patch has all settings.\n\n",
-            generate(name, objects, recipe),
+            gen_config_command(name, objects, recipe),
         ),
-        Some(recipe) => ("", generate(name, objects, recipe)),
+        Some(recipe) => ("", gen_config_command(name, objects, recipe)),
         None => (
             "talosctl cannot generate this configuration, so edit its file, and copy that for a new machine.\n\n",
             String::new(),
         ),
     };
     format!(
-        "\n## {name}\n\n{remark}```sh\n{generate}talosctl apply-config --nodes {address} --file machines/{name}.yaml --dry-run\n```\n\n{}\n",
+        "\n## {name}\n\n{remark}```sh\n{command}talosctl apply-config --nodes {address} --file machines/{name}.yaml --dry-run\n```\n\n{}\n",
         installer_advice(objects)
     )
 }
@@ -74,7 +74,7 @@ fn installer_advice(objects: &Objects) -> String {
     };
     format!(
         "Its installer is `{}`. Pass it with a newer tag to `talosctl upgrade --image`, or the machine loses its extensions.",
-        quoted(&image)
+        shell_quoted(&image)
     )
 }
 
@@ -92,7 +92,7 @@ fn installer_image(objects: &Objects) -> Option<String> {
 }
 
 /// Returns the `talosctl gen config` command that reproduces the machine's configuration.
-fn generate(name: &str, objects: &Objects, recipe: &Recipe<'_>) -> String {
+fn gen_config_command(name: &str, objects: &Objects, recipe: &Recipe<'_>) -> String {
     let cluster = &objects.cluster;
     // talosctl always generates the configurations of both roles, and applies `--config-patch` to
     // both. So use the flag that patches only this machine's role.
@@ -104,13 +104,13 @@ fn generate(name: &str, objects: &Objects, recipe: &Recipe<'_>) -> String {
         format!(
             "talosctl gen config {} {} --with-secrets secrets.yaml",
             cluster.name_any(),
-            quoted(&cluster.spec.endpoint)
+            shell_quoted(&cluster.spec.endpoint)
         ),
         format!(
             "--talos-version {} --kubernetes-version {} --install-disk {} --install-image ''",
-            quoted(contract_of(&cluster.spec)),
-            quoted(&recipe.kubernetes_version),
-            quoted(recipe.disk)
+            shell_quoted(contract_of(&cluster.spec)),
+            shell_quoted(&recipe.kubernetes_version),
+            shell_quoted(recipe.disk)
         ),
     ];
     if !recipe.own.is_empty() {
@@ -124,7 +124,7 @@ fn generate(name: &str, objects: &Objects, recipe: &Recipe<'_>) -> String {
 }
 
 /// Quotes a value from an object or a machine, so that a shell reads it as one literal word.
-fn quoted(text: &str) -> String {
+fn shell_quoted(text: &str) -> String {
     let is_plain = |letter: char| letter.is_ascii_alphanumeric() || ".:/-_".contains(letter);
     if !text.is_empty() && text.chars().all(is_plain) {
         return text.to_owned();

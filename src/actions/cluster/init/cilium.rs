@@ -18,8 +18,8 @@ use serde_json::json;
 use std::time::Duration;
 
 const DAY: Duration = Duration::from_hours(24);
-/// The time limits of the Cilium steps. `silence` and `overdue` are set so high that `--timeout`
-/// normally ends those waits first.
+/// The time limits of the Cilium steps. The one-day limits are so high that the user's `--timeout`
+/// normally ends a wait first.
 const LIMITS: Limits = Limits {
     observe: Duration::from_mins(2),
     silence: DAY,
@@ -44,10 +44,12 @@ impl Init {
         let machines = &self.request.machines;
         let lease = Fence::new();
         cluster.status.get_or_insert_default().machines = machines.len().try_into().ok();
+        // `Nodes` acts only while its fence is open. No controller competes with this command, so
+        // the fence simply stays open for a day.
         lease.extend(clock::monotonic(), DAY);
         let nodes = Nodes::new(client.clone(), &cluster.name_any(), vec![lease]);
         let job = format!("{SECRET}-init-{}", clock::now().as_millisecond());
-        let first = machines
+        let first_control_plane = machines
             .iter()
             .find(|machine| machine.role == MachineRole::ControlPlane)
             .context("there is no control plane")?;
@@ -55,7 +57,7 @@ impl Init {
             let read = async {
                 let connection = self
                     .dialer
-                    .connect(first.address.ip(), &self.credential()?)
+                    .connect(first_control_plane.address.ip(), &self.credential()?)
                     .await?;
                 control_plane(&connection)
                     .await
@@ -76,14 +78,14 @@ impl Init {
                 Err(error) => Ok(Outcome::Waiting(error.to_string())),
             }
         };
-        until_done(progress, start).await?;
-        until_done(progress, async |waited| {
+        repeat_until_done(progress, start).await?;
+        repeat_until_done(progress, async |waited| {
             let run = Box::pin(nodes.helm_run(&job)).await?;
             Box::pin(nodes.helm(await_helm(&job, &run, waited, &LIMITS))).await
         })
         .await?;
         progress.done(format!("Cilium {version} installed"));
-        until_done(progress, async |waited| {
+        repeat_until_done(progress, async |waited| {
             Ok(rollout(&nodes.network().await?, waited, &LIMITS))
         })
         .await?;
@@ -110,13 +112,13 @@ impl Init {
 }
 
 /// Repeats a step until it is done or has failed. The step receives the time since its first call.
-async fn until_done(
+async fn repeat_until_done(
     progress: &mut Progress<'_>,
     step: impl AsyncFn(Duration) -> Result<Outcome, AccessRefused>,
 ) -> Result<(), InitError> {
-    let begun = clock::monotonic();
+    let started_at = clock::monotonic();
     loop {
-        let outcome = step(clock::monotonic() - begun)
+        let outcome = step(clock::monotonic() - started_at)
             .await
             .unwrap_or_else(|refused| Outcome::Waiting(refused.to_string()));
         match outcome {

@@ -5,10 +5,10 @@
 pub enum InitError {
     /// The user has to act. The text says how.
     #[error("{0}")]
-    Ask(String),
+    NeedsUser(String),
     /// A step has exceeded its time limit. The text says what the step was waiting for.
     #[error("{0}")]
-    Late(String),
+    TimedOut(String),
     /// The request is invalid, or a file operation or an API call has failed.
     #[error(transparent)]
     Failed(#[from] anyhow::Error),

@@ -9,8 +9,8 @@ use ichor_core::setup::init::State;
 use ichor_machineconfig::Secrets;
 use std::path::{Path, PathBuf};
 
-const STATE: &str = "state.json";
-const BUNDLE: &str = "secrets.yaml";
+const STATE_FILE: &str = "state.json";
+const BUNDLE_FILE: &str = "secrets.yaml";
 
 /// An open and locked state folder.
 pub(super) struct Folder(StateFolder);
@@ -29,31 +29,31 @@ impl Folder {
     }
 
     /// Returns the path of the secrets bundle.
-    pub fn bundle(&self) -> PathBuf {
-        self.0.path.join(BUNDLE)
+    pub fn bundle_path(&self) -> PathBuf {
+        self.0.path.join(BUNDLE_FILE)
     }
 
     /// Reads the state and the keys. If the folder has no keys, creates them in memory, but only if
     /// no machine has been sent a configuration yet.
     pub fn read(&self) -> Result<(State, Keys)> {
-        let bundle = self.bundle();
-        let shown = bundle.display();
-        let state = self.0.json::<State>(STATE)?;
-        let stored = self.0.text(BUNDLE)?;
+        let bundle = self.bundle_path();
+        let shown_path = bundle.display();
+        let state = self.0.json::<State>(STATE_FILE)?;
+        let stored_bundle = self.0.text(BUNDLE_FILE)?;
         ensure!(
-            state.is_some() || stored.is_none(),
-            "{shown} exists without {STATE}, so it may belong to a cluster that runs. Use another --state-dir, or \"ichor adopt\""
+            state.is_some() || stored_bundle.is_none(),
+            "{shown_path} exists without {STATE_FILE}, so it may belong to a cluster that runs. Use another --state-dir, or \"ichor adopt\""
         );
         let state = state.unwrap_or_default();
         ensure!(
-            stored.is_some() || state.records().next().is_none(),
-            "{shown} is missing, and machines have received its keys. Restore the file, or wipe the machines and use another --state-dir"
+            stored_bundle.is_some() || state.records().next().is_none(),
+            "{shown_path} is missing, and machines have received its keys. Restore the file, or wipe the machines and use another --state-dir"
         );
-        let text = match stored {
+        let text = match stored_bundle {
             Some(text) => text,
             None => bundle::create(clock::now())?.to_string(),
         };
-        let unusable = || format!("{shown} cannot be used");
+        let unusable = || format!("{shown_path} cannot be used");
         let keys = Keys {
             bundle: SecretsBundle::parse(text.as_bytes()).with_context(unusable)?,
             secrets: Secrets::parse(&text).with_context(unusable)?,
@@ -64,13 +64,14 @@ impl Folder {
 
     /// Stores the state.
     pub fn save(&self, state: &State) -> Result<()> {
-        self.0.write(STATE, &serde_json::to_string_pretty(state)?)
+        self.0
+            .write(STATE_FILE, &serde_json::to_string_pretty(state)?)
     }
 
     /// Writes the secrets bundle and a `.gitignore`. Existing files are never replaced.
     pub fn save_keys(&self, keys: &Keys) -> Result<()> {
         // The `.gitignore` comes first, because the folder may be in a Git repository.
-        let files = [(".gitignore", "*\n"), (BUNDLE, keys.text.as_str())];
+        let files = [(".gitignore", "*\n"), (BUNDLE_FILE, keys.text.as_str())];
         for (name, text) in files {
             if !self.0.path.join(name).exists() {
                 self.0.write(name, text)?;

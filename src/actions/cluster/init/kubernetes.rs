@@ -18,20 +18,21 @@ use kube::{Api, Client, ResourceExt as _};
 
 /// The field manager under which the manifests are applied. It has Helm's name, so that a later
 /// Helm release can change or remove these fields without a conflict.
-const MANAGER: &str = "helm";
+const FIELD_MANAGER: &str = "helm";
 const DEPLOYMENT: &str = "ichor-controller";
 /// The label selector for the Pods of the controller.
-const PODS: &str = "app.kubernetes.io/name=ichor,app.kubernetes.io/component=controller";
+const CONTROLLER_POD_SELECTOR: &str =
+    "app.kubernetes.io/name=ichor,app.kubernetes.io/component=controller";
 
 impl Init {
-    /// Creates a kubeconfig for the new cluster, with a certificate that is valid for `life`.
-    pub(super) fn kubeconfig(&self, life: SignedDuration) -> Result<ClientConfig> {
+    /// Creates a kubeconfig for the new cluster, with a certificate that is valid for `validity`.
+    pub(super) fn kubeconfig(&self, validity: SignedDuration) -> Result<ClientConfig> {
         let cluster = &self.request.cluster;
         let now = clock::now();
         let ca = self.keys.bundle.kubernetes_ca(now)?;
         let url = &cluster.spec.endpoint;
         let name = cluster.name_any();
-        Ok(ClientConfig::kubernetes(ca, &name, url, life, now)?)
+        Ok(ClientConfig::kubernetes(ca, &name, url, validity, now)?)
     }
 
     /// Applies the manifests, and waits until a replica is ready.
@@ -42,19 +43,23 @@ impl Init {
     ) -> Result<(), InitError> {
         let endpoint = &self.request.cluster.spec.endpoint;
         let image = &self.request.image;
-        let is_released = retry(endpoint, progress, async || has_release(client).await).await?;
+        let is_managed_by_helm =
+            retry_while_unavailable(endpoint, progress, async || has_helm_release(client).await)
+                .await?;
         progress.done(format!("Kubernetes responds at {endpoint}"));
-        if is_released {
+        if is_managed_by_helm {
             progress.done("Helm manages Ichor, so its objects were not changed");
         } else {
             for object in manifests::objects(image).context("reading the manifests")? {
                 let api = api_of(client, &object)?;
-                retry(endpoint, progress, async || apply(&api, &object).await).await?;
+                retry_while_unavailable(endpoint, progress, async || apply(&api, &object).await)
+                    .await?;
             }
             progress.done(format!("Ichor installed with the image {image}"));
         }
         while let Some(why) =
-            retry(endpoint, progress, async || why_not_ready(client).await).await?
+            retry_while_unavailable(endpoint, progress, async || why_not_ready(client).await)
+                .await?
         {
             progress.wait(format!("Ichor is not ready: {why}")).await?;
         }
@@ -69,7 +74,7 @@ impl Init {
         client: &Client,
         progress: &mut Progress<'_>,
     ) -> Result<(), InitError> {
-        let addresses = self.listed.iter().map(|listed| listed.address.ip());
+        let addresses = self.planned.iter().map(|machine| machine.address.ip());
         let plan = loop {
             let request = adopt::Request {
                 cluster: self.request.cluster.name_any(),
@@ -96,12 +101,12 @@ impl Init {
             return Ok(());
         }
         let text = format!("not all machines were adopted:\n{}", blocked.join("\n"));
-        Err(InitError::Ask(text))
+        Err(InitError::NeedsUser(text))
     }
 }
 
 /// Repeats a request while the API server is starting or cannot be reached.
-async fn retry<T>(
+async fn retry_while_unavailable<T>(
     endpoint: &str,
     progress: &mut Progress<'_>,
     request: impl AsyncFn() -> Result<T, ActionError>,
@@ -121,7 +126,7 @@ async fn retry<T>(
 
 /// Whether a Helm release manages Ichor. The manifests must then not be applied, because they would
 /// overwrite the values of that release.
-async fn has_release(client: &Client) -> Result<bool, ActionError> {
+async fn has_helm_release(client: &Client) -> Result<bool, ActionError> {
     let secrets: Api<Secret> = Api::namespaced(client.clone(), NAMESPACE);
     let labels = ListParams::default().labels(&format!("owner=helm,name={RELEASE}"));
     let found = bounded("looking for a Helm release", secrets.list_metadata(&labels)).await?;
@@ -139,7 +144,7 @@ fn api_of(client: &Client, object: &DynamicObject) -> Result<Api<DynamicObject>>
 
 async fn apply(api: &Api<DynamicObject>, object: &DynamicObject) -> Result<(), ActionError> {
     let name = object.name_any();
-    let params = PatchParams::apply(MANAGER).force();
+    let params = PatchParams::apply(FIELD_MANAGER).force();
     let patch = Patch::Apply(object);
     let applied = bounded("installing Ichor", api.patch(&name, &params, &patch));
     applied.await.map(drop)
@@ -154,13 +159,13 @@ async fn why_not_ready(client: &Client) -> Result<Option<String>, ActionError> {
         return Ok(None);
     }
     let pods: Api<Pod> = Api::namespaced(client.clone(), NAMESPACE);
-    let labels = ListParams::default().labels(PODS);
+    let labels = ListParams::default().labels(CONTROLLER_POD_SELECTOR);
     let pods = bounded("listing the Pods", pods.list(&labels)).await?;
     // Report on the newest Pod. After a change of the image, the old Pods stay until a new Pod is
     // ready.
     let newest = pods.iter().max_by_key(|pod| pod.creation_timestamp());
     let why = match newest {
-        Some(pod) => obstacle(pod),
+        Some(pod) => why_pod_not_ready(pod),
         None => "it has no Pod yet".to_owned(),
     };
     Ok(Some(why))
@@ -168,7 +173,7 @@ async fn why_not_ready(client: &Client) -> Result<Option<String>, ActionError> {
 
 /// Describes why a Pod is not ready, with the reason and message of a waiting container, or else
 /// those of a condition that is not true.
-fn obstacle(pod: &Pod) -> String {
+fn why_pod_not_ready(pod: &Pod) -> String {
     let status = pod.status.clone().unwrap_or_default();
     let waiting_containers = status
         .container_statuses
@@ -217,7 +222,7 @@ mod tests {
         ] {
             let pod = json!({"metadata": {"name": "a"}, "status": status});
             let pod = serde_json::from_value(pod).expect("a Pod");
-            assert_eq!(obstacle(&pod), format!("Pod a: {want}"));
+            assert_eq!(why_pod_not_ready(&pod), format!("Pod a: {want}"));
         }
     }
 }

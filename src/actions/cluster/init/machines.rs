@@ -4,7 +4,7 @@
 //! call is recorded in the state folder before it is sent, so that a later run does not send it
 //! again by accident [at-most-once].
 
-use super::{Init, InitError, Listed, Progress};
+use super::{Init, InitError, PlannedMachine, Progress};
 use crate::access::{
     Maintenance, answer, etcd_member, installation_error, machine_identity, pinned,
 };
@@ -20,7 +20,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 /// The connection on which a machine was read. Calls that change the machine must use this
 /// connection, because another machine may take over the address [same-connection].
-enum Link {
+enum MachineConnection {
     Maintenance(Box<Maintenance>),
     Configured {
         connection: Connection,
@@ -35,19 +35,19 @@ impl Init {
         progress: &mut Progress<'_>,
     ) -> Result<(), InitError> {
         // Only calls of earlier runs may be repeated, so collect them before this run sends any.
-        let retry: Vec<Sent> = if self.request.retry {
+        let retryable: Vec<Sent> = if self.request.retry {
             self.state.records().cloned().collect()
         } else {
             Vec::new()
         };
         loop {
-            let (steps, mut links) = self.next_steps(&retry).await?;
+            let (steps, mut links) = self.next_steps(&retryable).await?;
             if steps.is_empty() {
                 progress.done("all machines run Talos");
                 return Ok(());
             }
-            let mut wait = None;
-            let mut ask = None;
+            let mut waiting_for = None;
+            let mut request_to_user = None;
             for step in steps {
                 match step {
                     Step::Configure(index) | Step::Bootstrap(index) => {
@@ -55,17 +55,17 @@ impl Init {
                             .get_mut(index)
                             .and_then(Option::take)
                             .context("a machine has no connection")?;
-                        let postponed = self.send(index, link, progress).await?;
-                        wait = wait.or(postponed);
+                        let postponed = self.send_next_call(index, link, progress).await?;
+                        waiting_for = waiting_for.or(postponed);
                     }
-                    Step::Wait(text) => wait = wait.or(Some(text)),
-                    Step::Ask(text) => ask = ask.or(Some(text)),
+                    Step::Wait(text) => waiting_for = waiting_for.or(Some(text)),
+                    Step::Ask(text) => request_to_user = request_to_user.or(Some(text)),
                 }
             }
-            if let Some(text) = ask {
-                return Err(InitError::Ask(text));
+            if let Some(text) = request_to_user {
+                return Err(InitError::NeedsUser(text));
             }
-            if let Some(text) = wait {
+            if let Some(text) = waiting_for {
                 progress.wait(text).await?;
             }
         }
@@ -73,11 +73,14 @@ impl Init {
 
     /// Reads all machines, and returns the next steps with the connection to each machine. A step
     /// names its machine by the index in the list of connections.
-    async fn next_steps(&self, retry: &[Sent]) -> Result<(Vec<Step>, Vec<Option<Link>>)> {
+    async fn next_steps(
+        &self,
+        retryable: &[Sent],
+    ) -> Result<(Vec<Step>, Vec<Option<MachineConnection>>)> {
         let reads = self
-            .listed
+            .planned
             .iter()
-            .map(|listed| Box::pin(self.observe(listed)));
+            .map(|planned| Box::pin(self.observe(planned)));
         let mut machines = Vec::new();
         let mut links = Vec::new();
         for read in join_all(reads).await {
@@ -88,7 +91,7 @@ impl Init {
         let facts = Facts {
             machines,
             bootstrap: self.state.bootstrap.as_ref(),
-            retry,
+            retry: retryable,
             now: clock::now(),
         };
         Ok((decide(&facts), links))
@@ -99,22 +102,26 @@ impl Init {
         crate::access::credential(&self.keys.bundle)
     }
 
-    /// Returns the record of a machine, its current state, and a connection if it has responded.
-    async fn observe(&self, listed: &Listed) -> Result<(&Member, Seen, Option<Link>)> {
+    /// Returns a machine's entry in `State::machines`, what the machine is doing now, and a
+    /// connection if it has responded.
+    async fn observe(
+        &self,
+        planned: &PlannedMachine,
+    ) -> Result<(&Member, Seen, Option<MachineConnection>)> {
         let member = self
             .state
             .machines
-            .get(&listed.uuid)
+            .get(&planned.uuid)
             .context("a machine has no record")?;
         let credential = self.credential()?;
-        let read = match self.dialer.connect(listed.address.ip(), &credential).await {
+        let read = match self.dialer.connect(planned.address.ip(), &credential).await {
             Ok(connection) => observe_configured(connection).await,
             Err(error) => Err(error),
         };
         let (seen, link) = match read {
             Ok(read) => read,
             Err(error) if error.kind() == Kind::Maintenance => {
-                self.observe_maintenance(listed.address, member).await
+                self.observe_maintenance(planned.address, member).await
             }
             Err(error) => (Seen::Silent(error.summary().to_owned()), None),
         };
@@ -127,13 +134,13 @@ impl Init {
         &self,
         address: NodeAddress,
         member: &Member,
-    ) -> (Seen, Option<Link>) {
+    ) -> (Seen, Option<MachineConnection>) {
         let pin = member.machine.spec.maintenance_fingerprint.as_deref();
         match pinned(&self.dialer, address.ip(), pin.unwrap_or_default()).await {
             Ok(machine) => {
                 let identity = machine.identity.clone();
                 let disks = machine.disks.clone();
-                let link = Link::Maintenance(Box::new(machine));
+                let link = MachineConnection::Maintenance(Box::new(machine));
                 (Seen::Maintenance { identity, disks }, Some(link))
             }
             Err(failure) if failure.cause == Cause::WrongCa => (Seen::OtherCertificate, None),
@@ -144,44 +151,44 @@ impl Init {
     /// Records and then sends the next call to a machine [at-most-once]: the configuration if the
     /// machine is in maintenance mode, and otherwise the etcd bootstrap. If the call had no effect
     /// and can be tried again later, returns the reason.
-    async fn send(
+    async fn send_next_call(
         &mut self,
         index: usize,
-        link: Link,
+        link: MachineConnection,
         progress: &mut Progress<'_>,
     ) -> Result<Option<String>> {
-        let listed = self.listed.get(index).context("a machine is not listed")?;
-        let record = |boot| Sent {
-            machine: listed.uuid.clone(),
+        let planned = self.planned.get(index).context("a machine is not listed")?;
+        let sent_record = |boot| Sent {
+            machine: planned.uuid.clone(),
             boot,
-            hash: listed.rendered.hash().to_owned(),
+            hash: planned.rendered.hash().to_owned(),
             at: Time(clock::now()),
         };
         let mut recorded = self.state.clone();
         let (what, answer) = match link {
-            Link::Maintenance(machine) => {
+            MachineConnection::Maintenance(machine) => {
                 let member = recorded
                     .machines
-                    .get_mut(&listed.uuid)
+                    .get_mut(&planned.uuid)
                     .context("a machine has no record")?;
-                member.configuration = Some(record(machine.boot_id.clone()));
+                member.configuration = Some(sent_record(machine.boot_id.clone()));
                 self.folder.save(&recorded)?;
                 (
                     "configuration",
-                    machine.apply(&listed.rendered).await.answer,
+                    machine.apply(&planned.rendered).await.answer,
                 )
             }
-            Link::Configured {
+            MachineConnection::Configured {
                 connection,
                 boot_id,
             } => {
-                recorded.bootstrap = Some(record(boot_id));
+                recorded.bootstrap = Some(sent_record(boot_id));
                 self.folder.save(&recorded)?;
                 let sent = connection.bootstrap().await;
                 ("etcd bootstrap", answer(sent, "the Bootstrap"))
             }
         };
-        let address = listed.address;
+        let address = planned.address;
         let Answer::NotCarriedOut { cause, why } = answer else {
             self.state = recorded;
             progress.done(format!("{what} sent to {address}"));
@@ -203,7 +210,9 @@ impl Init {
 }
 
 /// Reads the identity, the boot stage and the etcd state of a machine that has a configuration.
-async fn observe_configured(connection: Connection) -> Result<(Seen, Option<Link>), TalosError> {
+async fn observe_configured(
+    connection: Connection,
+) -> Result<(Seen, Option<MachineConnection>), TalosError> {
     let (identity, boot, stage, kind) = tokio::try_join!(
         connection.identity(),
         connection.boot_id(),
@@ -223,7 +232,7 @@ async fn observe_configured(connection: Connection) -> Result<(Seen, Option<Link
         installation_error: Box::pin(installation_error(&connection)).await?,
         etcd,
     };
-    let link = Link::Configured {
+    let link = MachineConnection::Configured {
         connection,
         boot_id: boot,
     };

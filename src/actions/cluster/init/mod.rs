@@ -17,7 +17,7 @@ mod progress;
 pub use error::InitError;
 pub use manifests::NAMESPACE;
 pub use plan::Candidate;
-pub(in crate::actions) use plan::{check_installer, patiently, sighted};
+pub(in crate::actions) use plan::{check_installer, discovered_machine, probe_with_retries};
 pub use progress::Event;
 pub(in crate::actions) use progress::Progress;
 
@@ -41,7 +41,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Validity of the user's talosconfig and kubeconfig, as with talosctl.
-const YEAR: SignedDuration = SignedDuration::from_hours(365 * 24);
+const CONTEXT_VALIDITY: SignedDuration = SignedDuration::from_hours(365 * 24);
+/// Maximum length of one label of a DNS name, and of a cluster's name.
+const DNS_LABEL_MAX: usize = 63;
 
 /// The cluster to create. The type does not implement `Debug`, because patches may contain
 /// passwords.
@@ -89,12 +91,12 @@ pub struct Init {
     state: State,
     keys: Keys,
     dialer: Dialer,
-    listed: Vec<Listed>,
+    planned: Vec<PlannedMachine>,
 }
 
 /// A machine of the request, with its rendered configuration.
-struct Listed {
-    /// The UUID of the machine, which is also the key of its record in the state.
+struct PlannedMachine {
+    /// The UUID of the machine, which is also its key in `State::machines`.
     uuid: String,
     address: NodeAddress,
     rendered: Rendered,
@@ -117,7 +119,7 @@ impl Init {
             state,
             keys,
             dialer,
-            listed: Vec::new(),
+            planned: Vec::new(),
         })
     }
 
@@ -128,7 +130,7 @@ impl Init {
 
     /// Returns the path of the secrets bundle.
     pub fn bundle(&self) -> PathBuf {
-        self.folder.bundle()
+        self.folder.bundle_path()
     }
 
     /// Creates the cluster, and returns the context that was added to the kubeconfig. Call this
@@ -171,8 +173,15 @@ impl Init {
             .collect();
         let ca = self.keys.bundle.os_ca(now)?;
         let name = request.cluster.name_any();
-        let talos = ClientConfig::talos(ca, &name, endpoints, TalosRole::Admin, YEAR, now)?;
-        let kubernetes = self.kubeconfig(YEAR)?;
+        let talos = ClientConfig::talos(
+            ca,
+            &name,
+            endpoints,
+            TalosRole::Admin,
+            CONTEXT_VALIDITY,
+            now,
+        )?;
+        let kubernetes = self.kubeconfig(CONTEXT_VALIDITY)?;
         Ok((
             talos.merge_into(request.talosconfig.as_deref(), now)?,
             kubernetes.merge_into(request.kubeconfig.as_deref(), now)?,
@@ -213,7 +222,7 @@ impl Request {
         errors.extend(names.filter(|name| !is_dns_name(name)).map(|name| {
             format!("{name:?} is not a name of lower-case letters, digits, dashes and dots")
         }));
-        if cluster.len() > 63 {
+        if cluster.len() > DNS_LABEL_MAX {
             errors.push("the name of a cluster may have at most 63 characters".to_owned());
         }
         if Minor::of(&spec.kubernetes_version).is_some_and(|minor| minor < OLDEST_KUBERNETES) {
@@ -222,13 +231,14 @@ impl Request {
         if !spec.endpoint.starts_with("https://") {
             errors.push("the endpoint must be a URL such as https://10.5.0.10:6443".to_owned());
         }
-        let twice = [
-            repeated(addresses.iter()).map(|address| format!("address {address}")),
-            repeated(hostnames.filter_map(node_name)).map(|name| format!("host name {name}")),
-            repeated(self.patches.iter().map(TalosConfigPatch::name_any))
+        let duplicates = [
+            first_duplicate(addresses.iter()).map(|address| format!("address {address}")),
+            first_duplicate(hostnames.filter_map(node_name))
+                .map(|name| format!("host name {name}")),
+            first_duplicate(self.patches.iter().map(TalosConfigPatch::name_any))
                 .map(|name| format!("TalosConfigPatch {name}")),
         ];
-        for duplicate in twice.iter().flatten() {
+        for duplicate in duplicates.iter().flatten() {
             errors.push(format!("{duplicate} is given twice"));
         }
         for patch in &self.patches {
@@ -242,11 +252,11 @@ impl Request {
 }
 
 fn is_dns_name(name: &str) -> bool {
-    is_object_name(name) && name.split('.').all(|label| label.len() < 64)
+    is_object_name(name) && name.split('.').all(|label| label.len() <= DNS_LABEL_MAX)
 }
 
 /// Returns the first value that occurs a second time.
-fn repeated<T: Clone + Eq + Hash>(mut values: impl Iterator<Item = T>) -> Option<T> {
+fn first_duplicate<T: Clone + Eq + Hash>(mut values: impl Iterator<Item = T>) -> Option<T> {
     let mut seen = HashSet::new();
     values.find(|value| !seen.insert(value.clone()))
 }

@@ -1,7 +1,10 @@
 //! Plans `ichor init`: reads the machines and renders their configurations, without sending or
 //! storing anything.
+//!
+//! The "record" of a machine is its [`Member`] in the state folder: the TalosMachine that the user
+//! has confirmed, and the configuration call that was sent to it, if any.
 
-use super::{Init, Listed, MachineRequest};
+use super::{Init, MachineRequest, PlannedMachine};
 use crate::access::{Maintenance, Probe, machine_identity, probe};
 use crate::actions::config::replace_patches;
 use crate::actions::machine::approval::{Approval, ApprovalRequest, Installation};
@@ -20,7 +23,7 @@ use ichor_machineconfig::Config;
 use kube::ResourceExt as _;
 
 /// Number of attempts to reach a machine.
-const PROBES: u32 = 4;
+const PROBE_ATTEMPTS: u32 = 4;
 
 /// A machine whose fingerprint and disk a person has to confirm [compare-at-the-console].
 #[derive(Debug)]
@@ -43,21 +46,21 @@ impl Init {
         let probes = join_all(
             requests
                 .iter()
-                .map(|request| patiently(&self.dialer, request.address)),
+                .map(|request| probe_with_retries(&self.dialer, request.address)),
         )
         .await;
         let mut candidates = Vec::new();
         let mut planned: Vec<Objects> = Vec::new();
         for (request, probe) in requests.iter().zip(probes) {
             let address = request.address;
-            let found = self.member(request, probe).await;
+            let found = self.plan_member(request, probe).await;
             let (member, approval) = found.with_context(|| format!("machine {address}"))?;
             let uuid = member.machine.name_any();
             ensure!(
                 planned.iter().all(|other| other.machine.name_any() != uuid),
                 "machine {address} has the UUID {uuid}, like another one in the list. List each machine once, and give each its own UUID"
             );
-            let objects = self.objects(&member.machine);
+            let objects = self.objects_to_render(&member.machine);
             if let Some(approval) = approval {
                 candidates.push(Candidate {
                     address,
@@ -71,7 +74,7 @@ impl Init {
         }
         // Reject a patch that applies to no machine. It would be lost, because the adoption stores
         // only what the machines run.
-        let used: Vec<_> = planned
+        let applied_patches: Vec<_> = planned
             .iter()
             .flat_map(|objects| &objects.patches)
             .collect();
@@ -79,7 +82,7 @@ impl Init {
             .request
             .patches
             .iter()
-            .find(|patch| !used.contains(patch))
+            .find(|patch| !applied_patches.contains(patch))
         {
             let name = unused.name_any();
             bail!("TalosConfigPatch {name} applies to none of the machines; correct or remove it");
@@ -88,27 +91,27 @@ impl Init {
             let listed = self.render(request.address, objects, &planned);
             listed.with_context(|| format!("machine {}", request.address))
         });
-        self.listed = listed.collect::<Result<_>>()?;
+        self.planned = listed.collect::<Result<_>>()?;
         Ok(candidates)
     }
 
     /// Returns the record for a machine. If the user still has to confirm the machine, also returns
     /// the approval to show.
-    async fn member(
+    async fn plan_member(
         &self,
         request: &MachineRequest,
         probe: Probe,
     ) -> Result<(Member, Option<Approval>)> {
         let known = match probe {
-            Probe::Maintenance(seen) => return self.in_maintenance(request, &seen),
+            Probe::Maintenance(seen) => return self.plan_member_in_maintenance(request, &seen),
             Probe::Configured => self.find_configured(request.address).await.context(
                 "it already has a configuration that is not from this state folder. To manage its cluster, use \"ichor adopt\"; to use the machine, wipe it",
             )?,
-            Probe::Silence | Probe::Unclear | Probe::Other => self.sent_to(request.address).context(
+            Probe::Silence | Probe::Unclear | Probe::Other => self.find_by_sent_address(request.address).context(
                 "Talos does not respond at port 50000. Boot the machine with Talos and without a configuration",
             )?,
         };
-        Ok((relisted(known, request), None))
+        Ok((updated_from_request(known, request), None))
     }
 
     /// Finds the record of a configured machine by its identity, because DHCP may have given the
@@ -120,7 +123,7 @@ impl Init {
             connection.ok()?.identity().await.ok()
         };
         let Some(identity) = read.await else {
-            return self.sent_to(address);
+            return self.find_by_sent_address(address);
         };
         let identity = machine_identity(&identity);
         self.state
@@ -131,14 +134,14 @@ impl Init {
 
     /// Finds the record of the machine to which an earlier run has sent a configuration at this
     /// address.
-    fn sent_to(&self, address: NodeAddress) -> Option<&Member> {
+    fn find_by_sent_address(&self, address: NodeAddress) -> Option<&Member> {
         self.state.machines.values().find(|member| {
             member.configuration.is_some() && member.address() == address.to_string()
         })
     }
 
-    /// Implements [`Self::member`] for a machine in maintenance mode.
-    fn in_maintenance(
+    /// Implements [`Self::plan_member`] for a machine in maintenance mode.
+    fn plan_member_in_maintenance(
         &self,
         request: &MachineRequest,
         seen: &Maintenance,
@@ -153,18 +156,20 @@ impl Init {
             .values()
             .find(|member| is_same(&member.machine, &seen.identity));
         let sent = known.and_then(|member| member.configuration.clone());
-        let pin = known.and_then(|member| member.machine.spec.maintenance_fingerprint.as_ref());
+        let confirmed_fingerprint =
+            known.and_then(|member| member.machine.spec.maintenance_fingerprint.as_ref());
         // A machine that was sent its configuration and still has the confirmed certificate may be
         // installing Talos right now. Keep its record instead of planning again, because its disk
         // may no longer be empty.
         if let Some(known) = known
             && sent.is_some()
-            && pin == Some(&seen.fingerprint)
+            && confirmed_fingerprint == Some(&seen.fingerprint)
         {
-            return Ok((relisted(known, request), None));
+            return Ok((updated_from_request(known, request), None));
         }
         self.check_versions(&seen.talos_version)?;
-        let mut machine = sighted(&self.request.cluster.name_any(), request.address, seen)?;
+        let mut machine =
+            discovered_machine(&self.request.cluster.name_any(), request.address, seen)?;
         let approval = ApprovalRequest {
             role: Some(request.role),
             hostname: request.hostname.clone(),
@@ -178,7 +183,7 @@ impl Init {
             install.image = image.map_err(anyhow::Error::msg)?;
         }
         machine.spec = approval.spec.clone();
-        let is_new = known.is_none_or(|member| member.machine.spec != machine.spec);
+        let needs_confirmation = known.is_none_or(|member| member.machine.spec != machine.spec);
         // Keep the record of a sent configuration only during the same boot. A machine that has
         // rebooted into maintenance mode may be sent a configuration again.
         let configuration = sent.filter(|sent| sent.boot.is_some() && sent.boot == seen.boot_id);
@@ -186,7 +191,7 @@ impl Init {
             machine,
             configuration,
         };
-        Ok((member, is_new.then_some(approval)))
+        Ok((member, needs_confirmation.then_some(approval)))
     }
 
     /// Fails if the booted Talos is older than the cluster's contract, or does not support the
@@ -207,7 +212,7 @@ impl Init {
     }
 
     /// Returns the objects from which the configuration of a machine is rendered.
-    fn objects(&self, machine: &TalosMachine) -> Objects {
+    fn objects_to_render(&self, machine: &TalosMachine) -> Objects {
         let mut objects = Objects {
             machine: machine.clone(),
             cluster: self.request.cluster.clone(),
@@ -220,7 +225,12 @@ impl Init {
 
     /// Renders the first configuration of a machine, and checks it as the controller would
     /// [check-the-render].
-    fn render(&self, address: NodeAddress, objects: &Objects, all: &[Objects]) -> Result<Listed> {
+    fn render(
+        &self,
+        address: NodeAddress,
+        objects: &Objects,
+        all: &[Objects],
+    ) -> Result<PlannedMachine> {
         let (rendered, claims) = objects.first(&self.keys.secrets)?;
         let machines = all.iter().map(|planned| &planned.machine);
         let fleet = Fleet::new(&objects.cluster, machines, &self.request.patches, []);
@@ -236,7 +246,7 @@ impl Init {
             sent.is_none_or(|sent| sent.hash == rendered.hash()),
             "an earlier run has sent it another configuration. Use the name, flags and patches of that run, and change the settings with Ichor afterwards"
         );
-        Ok(Listed {
+        Ok(PlannedMachine {
             uuid,
             address,
             rendered,
@@ -244,10 +254,10 @@ impl Init {
     }
 }
 
-/// Probes an address until the result is clear, at most `PROBES` times. A single probe gives up
-/// quickly, because it is designed for network scans.
-pub async fn patiently(dialer: &ichor_talos::Dialer, address: NodeAddress) -> Probe {
-    for _ in 1..PROBES {
+/// Probes an address until the result is clear, at most `PROBE_ATTEMPTS` times. A single probe
+/// gives up quickly, because it is designed for network scans.
+pub async fn probe_with_retries(dialer: &ichor_talos::Dialer, address: NodeAddress) -> Probe {
+    for _ in 1..PROBE_ATTEMPTS {
         let found = Box::pin(probe(dialer, address.ip())).await;
         if !matches!(found, Probe::Silence | Probe::Unclear) {
             return found;
@@ -257,7 +267,11 @@ pub async fn patiently(dialer: &ichor_talos::Dialer, address: NodeAddress) -> Pr
 }
 
 /// Returns the TalosMachine that discovery would create for a machine in maintenance mode.
-pub fn sighted(cluster: &str, address: NodeAddress, seen: &Maintenance) -> Result<TalosMachine> {
+pub fn discovered_machine(
+    cluster: &str,
+    address: NodeAddress,
+    seen: &Maintenance,
+) -> Result<TalosMachine> {
     let place = Place {
         cluster,
         namespace: None,
@@ -271,6 +285,7 @@ pub fn sighted(cluster: &str, address: NodeAddress, seen: &Maintenance) -> Resul
         fingerprint: seen.fingerprint.clone(),
         talos_version: Some(seen.talos_version.clone()).filter(|version| !version.is_empty()),
     };
+    // Decide as if no TalosMachines existed, so that the result is always a new object.
     match discovery::decide(place, &sighting, &[], &Incumbent::Nothing, 0) {
         Decision::Register(machine) | Decision::Update(machine) => Ok(*machine),
         Decision::Report(finding) => Err(anyhow!(finding.note)),
@@ -291,7 +306,7 @@ pub(crate) fn check_installer(machine: &TalosMachine, rendered: &Rendered) -> Re
 /// Updates the record of an already configured machine with the address, role and host name of the
 /// request. A changed role or host name changes the rendered configuration, which [`Init::render`]
 /// then rejects.
-fn relisted(known: &Member, request: &MachineRequest) -> Member {
+fn updated_from_request(known: &Member, request: &MachineRequest) -> Member {
     let mut member = known.clone();
     let spec = &mut member.machine.spec;
     spec.endpoint = Some(request.address.to_string());

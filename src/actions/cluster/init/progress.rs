@@ -5,7 +5,7 @@ use crate::runtime::clock;
 use std::time::{Duration, Instant};
 
 /// Time between two attempts.
-const POLL: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Something to tell the user.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,9 +21,9 @@ pub(in crate::actions) struct Progress<'a> {
     report: &'a mut dyn FnMut(Event),
     timeout: Duration,
     /// When the current step began.
-    since: Instant,
+    step_started_at: Instant,
     /// The waits that were reported during the current step. Each is reported only once.
-    reported: Vec<String>,
+    reported_waits: Vec<String>,
 }
 
 impl<'a> Progress<'a> {
@@ -31,29 +31,29 @@ impl<'a> Progress<'a> {
         Self {
             report,
             timeout,
-            since: clock::monotonic(),
-            reported: Vec::new(),
+            step_started_at: clock::monotonic(),
+            reported_waits: Vec::new(),
         }
     }
 
     /// Reports a completed step, and restarts the time limit for the next step.
     pub fn done(&mut self, text: impl Into<String>) {
-        self.since = clock::monotonic();
-        self.reported.clear();
+        self.step_started_at = clock::monotonic();
+        self.reported_waits.clear();
         (self.report)(Event::Done(text.into()));
     }
 
     /// Reports what the current step is waiting for, and sleeps until the next attempt. Fails if
     /// the step has exceeded its time limit.
     pub async fn wait(&mut self, text: String) -> Result<(), InitError> {
-        if clock::monotonic().duration_since(self.since) >= self.timeout {
-            return Err(InitError::Late(text));
+        if clock::monotonic().duration_since(self.step_started_at) >= self.timeout {
+            return Err(InitError::TimedOut(text));
         }
-        if !self.reported.contains(&text) {
-            self.reported.push(text.clone());
+        if !self.reported_waits.contains(&text) {
+            self.reported_waits.push(text.clone());
             (self.report)(Event::Waiting(text));
         }
-        tokio::time::sleep(POLL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
         Ok(())
     }
 }
