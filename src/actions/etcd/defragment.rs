@@ -22,15 +22,15 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// Time that the members have to be healthy again after a step.
-const RECOVERY: Duration = Duration::from_mins(2);
+const RECOVERY_TIMEOUT: Duration = Duration::from_mins(2);
 /// Time between two reads while the members recover.
-const POLL: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The repair of an etcd that has the alarm NOSPACE.
 pub struct Repair {
     /// The members, in the order of their defragmentation. The leader is last.
     pub members: Members,
-    machines: Defragmenter,
+    defragmenter: Defragmenter,
 }
 
 impl Repair {
@@ -85,15 +85,18 @@ impl Repair {
         bundle: SecretsBundle,
         addresses: BTreeMap<String, IpAddr>,
     ) -> Result<Self> {
-        let mut machines = Defragmenter::new(dialer, bundle, addresses);
-        let mut members = machines.read().await?;
+        let mut defragmenter = Defragmenter::new(dialer, bundle, addresses);
+        let mut members = defragmenter.read().await?;
         members.answers.sort_by_key(|member| member.database.leader);
-        Ok(Self { members, machines })
+        Ok(Self {
+            members,
+            defragmenter,
+        })
     }
 
     /// Fails if the repair cannot begin.
     pub fn check(&self) -> Result<()> {
-        self.members.check().map_err(|halt| refused(&halt))
+        self.members.check().map_err(|halt| halt_error(&halt))
     }
 
     /// Saves a snapshot in a new folder below `parent`, defragments the members one by one, and
@@ -113,8 +116,8 @@ impl Repair {
         report(Event::Done(format!("snapshot saved as {}", file.display())));
         for name in &names {
             let members = self.await_healthy(report).await?;
-            let member = members.ready(name).map_err(|halt| refused(&halt))?;
-            self.machines
+            let member = members.ready(name).map_err(|halt| halt_error(&halt))?;
+            self.defragmenter
                 .defragment(name, member.must_hand_over())
                 .await
                 .with_context(|| {
@@ -125,24 +128,26 @@ impl Repair {
             report(Event::Done(format!("{name} is defragmented")));
         }
         let members = self.await_healthy(report).await?;
-        let disarms = members.needs_disarming().map_err(|halt| refused(&halt))?;
-        if disarms {
-            self.machines.disarm(last).await?;
+        let needs_disarm = members
+            .needs_disarming()
+            .map_err(|halt| halt_error(&halt))?;
+        if needs_disarm {
+            self.defragmenter.disarm(last).await?;
         }
         let members = self.await_healthy(report).await?;
         ensure!(
             !members.has(EtcdAlarm::NoSpace),
             "etcd has raised the alarm NOSPACE again. {RAISE_QUOTA}"
         );
-        Ok(members.summary(disarms))
+        Ok(members.summary(needs_disarm))
     }
 
-    /// Reads the members until all are healthy, for at most [`RECOVERY`] [every-wait-ends].
+    /// Reads the members until all are healthy, for at most [`RECOVERY_TIMEOUT`] [every-wait-ends].
     async fn await_healthy(&mut self, report: &mut dyn FnMut(Event)) -> Result<Members> {
-        let deadline = clock::monotonic() + RECOVERY;
+        let deadline = clock::monotonic() + RECOVERY_TIMEOUT;
         let mut has_reported = false;
         loop {
-            let members = self.machines.read().await?;
+            let members = self.defragmenter.read().await?;
             match members.check() {
                 Ok(()) => return Ok(members),
                 Err(Halt::Wait(wait)) if clock::monotonic() < deadline => {
@@ -150,7 +155,7 @@ impl Repair {
                         has_reported = true;
                         report(Event::Waiting(wait.message));
                     }
-                    tokio::time::sleep(POLL).await;
+                    tokio::time::sleep(POLL_INTERVAL).await;
                 }
                 Err(halt) => bail!("{}. To continue, run the command again", halt.text()),
             }
@@ -172,12 +177,12 @@ impl Repair {
         store.write(".gitignore", b"*\n".to_vec()).await?;
         let name = format!("etcd-{}.snap.zst", clock::now().strftime("%Y%m%dT%H%M%SZ"));
         let (packing, parts) = store.pack(&name, &[]).await?;
-        let read = self.machines.snapshot(member, parts).await;
+        let read = self.defragmenter.snapshot(member, parts).await;
         packing.finish(read).await?;
         Ok(folder.keep().join(name))
     }
 }
 
-fn refused(halt: &Halt) -> anyhow::Error {
+fn halt_error(halt: &Halt) -> anyhow::Error {
     anyhow!("{}", halt.text())
 }

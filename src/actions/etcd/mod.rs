@@ -52,7 +52,7 @@ pub async fn read_etcd(
     );
     machines.sort_by_key(TalosMachine::label);
     let mut report = EtcdReport {
-        control_planes: machines.iter().map(stored).collect(),
+        control_planes: machines.iter().map(from_stored_status).collect(),
         ..EtcdReport::default()
     };
     let access = match Box::pin(read_access(client, cluster, keyring)).await {
@@ -87,7 +87,7 @@ pub async fn read_etcd(
 }
 
 /// Describes a control plane by its stored status alone.
-fn stored(machine: &TalosMachine) -> ControlPlane {
+fn from_stored_status(machine: &TalosMachine) -> ControlPlane {
     ControlPlane {
         name: machine.label(),
         live: None,

@@ -6,7 +6,7 @@
 
 use crate::access::credential;
 use crate::actions::config::validate::Loaded;
-use crate::actions::config::{Answers, ClusterObjects};
+use crate::actions::config::{ClusterObjects, RunningConfigs};
 use crate::actions::etcd::backup::{MissingBundle, Saved};
 use anyhow::{Context as _, Result, anyhow, bail};
 use ichor_certs::SecretsBundle;
@@ -26,7 +26,7 @@ const WORKERS_MAX: usize = 16;
 
 /// The warning if no machine has responded, so that the objects could not be compared with the
 /// cluster.
-const NO_ANSWER: &str = "no machine has responded, so two things are not checked. The versions of Talos and Kubernetes come from the objects, and the \
+const NO_ANSWER_WARNING: &str = "no machine has responded, so two things are not checked. The versions of Talos and Kubernetes come from the objects, and the \
     machines may run others. The keys come from the secrets bundle, and are wrong if a CA was rotated since it was saved";
 
 /// A cluster that was loaded without an API server. The type has no `Debug`, because it holds keys.
@@ -54,7 +54,10 @@ impl Offline {
                 missing.and_then(|missing| describe_encrypted(&loaded.encrypted, &missing.0));
             text.map_or(error, anyhow::Error::msg)
         })?;
-        let warnings = loaded.warnings.into_iter().chain(strays(&loaded.objects));
+        let warnings = loaded
+            .warnings
+            .into_iter()
+            .chain(warnings_about_missing_clusters(&loaded.objects));
         Ok(Self {
             warnings: warnings.collect(),
             encrypted: loaded.encrypted,
@@ -75,7 +78,11 @@ impl Offline {
 
     /// Reads the `wanted` machine, the control planes and some workers. Fails if a machine has
     /// other keys than the secrets bundle.
-    pub async fn ask(&mut self, wanted: Option<&TalosMachine>, dialer: &Dialer) -> Result<Answers> {
+    pub async fn read_running_configs(
+        &mut self,
+        wanted: Option<&TalosMachine>,
+        dialer: &Dialer,
+    ) -> Result<RunningConfigs> {
         let others = self
             .objects
             .machines
@@ -89,70 +96,78 @@ impl Offline {
             .chain(control_planes)
             .chain(workers)
             .collect();
-        let answers =
-            Answers::read(&machines, &credential(&self.bundle)?, &self.secrets, dialer).await;
-        let answers = answers.map_err(|error| {
+        let running_configs =
+            RunningConfigs::read(&machines, &credential(&self.bundle)?, &self.secrets, dialer)
+                .await;
+        let running_configs = running_configs.map_err(|error| {
             anyhow!(
                 "{error}. After a rotation, --bundle FILE must be the secrets.yaml that ichor cluster rotate-ca has written, and after other changes of keys one from ichor config bundle. If another machine \
                  has this address now, correct spec.endpoint"
             )
         })?;
-        if answers.all().next().is_none() {
-            self.warnings.push(NO_ANSWER.to_owned());
+        if running_configs.responding().next().is_none() {
+            self.warnings.push(NO_ANSWER_WARNING.to_owned());
         }
-        Ok(answers)
+        Ok(running_configs)
     }
 
     /// Returns the objects from which the configuration of a machine is rendered. If the
     /// TalosCluster has no `spec.versionContract`, the contract is first inferred from a machine's
     /// running configuration, or else from `spec.talosVersion`.
-    pub fn objects_of(&mut self, machine: &TalosMachine, answers: &Answers) -> Objects {
+    pub fn objects_of(
+        &mut self,
+        machine: &TalosMachine,
+        running_configs: &RunningConfigs,
+    ) -> Objects {
         let spec = &self.objects.cluster.spec;
         if spec.version_contract.is_none() {
-            let declared = contract_of(spec).to_owned();
-            let fitting = answers
-                .all()
+            let default_contract = contract_of(spec).to_owned();
+            let closest = running_configs
+                .responding()
                 .next()
-                .and_then(|(other, runs)| self.fitting_contract(other, runs, &declared));
-            if fitting.as_ref() != Some(&declared) {
-                let used = fitting.as_ref().map_or(
+                .and_then(|(other, running)| {
+                    self.closest_contract(other, running, &default_contract)
+                });
+            if closest.as_ref() != Some(&default_contract) {
+                let explanation = closest.as_ref().map_or(
                     format!(
-                        "{declared}, from spec.talosVersion, which is wrong if Talos was upgraded"
+                        "{default_contract}, from spec.talosVersion, which is wrong if Talos was upgraded"
                     ),
                     |contract| format!("{contract}, which fits the machines best"),
                 );
                 self.warnings.push(format!(
-                    "the TalosCluster has no spec.versionContract, so the contract is {used}"
+                    "the TalosCluster has no spec.versionContract, so the contract is {explanation}"
                 ));
             }
-            self.objects.cluster.spec.version_contract = Some(fitting.unwrap_or(declared));
+            self.objects.cluster.spec.version_contract = Some(closest.unwrap_or(default_contract));
         }
-        answers.objects(&self.objects, machine)
+        running_configs.objects_to_render(&self.objects, machine)
     }
 
-    /// Returns the version contract whose rendered configuration differs least from the
-    /// configuration that a machine `runs`.
+    /// Returns the version contract whose rendered configuration differs least from the machine's
+    /// `running` configuration.
     ///
-    /// The `declared` contract may be wrong. Admission sets the contract from the cluster's first
-    /// Talos version, but the file may name a later version by now.
-    fn fitting_contract(
+    /// `default_contract` follows from `spec.talosVersion`, and may be wrong. Admission sets the
+    /// contract from the cluster's first Talos version, but the file may name a later one by now.
+    fn closest_contract(
         &self,
         machine: &TalosMachine,
-        runs: &Config,
-        declared: &str,
+        running: &Config,
+        default_contract: &str,
     ) -> Option<String> {
         let mut objects = self.objects.objects(machine);
         objects.patches.retain(|patch| !is_unread(&patch.spec));
-        let contracts = std::iter::once(declared).chain(CONTRACTS.iter().rev().copied());
-        let counted = contracts.filter_map(|contract| {
+        let contracts = std::iter::once(default_contract).chain(CONTRACTS.iter().rev().copied());
+        let difference_counts = contracts.filter_map(|contract| {
             objects.cluster.spec.version_contract = Some(contract.to_owned());
             // Fall back to rendering without patches. A broken patch may be the very reason why the
             // cluster is down.
-            let patched = objects.render(Some(runs), &self.secrets);
-            let rendered = patched.or_else(|_| objects.render_unpatched(Some(runs), &self.secrets));
-            Some((contract, diff(runs, &rendered.ok()?).len()))
+            let patched = objects.render(Some(running), &self.secrets);
+            let rendered =
+                patched.or_else(|_| objects.render_unpatched(Some(running), &self.secrets));
+            Some((contract, diff(running, &rendered.ok()?).len()))
         });
-        counted
+        difference_counts
             .min_by_key(|(_, count)| *count)
             .map(|(contract, _)| contract.to_owned())
     }
@@ -180,7 +195,7 @@ impl Offline {
 
 /// Returns a warning for each object that refers to a cluster that is not in the files. The
 /// reference may have a typo.
-fn strays(objects: &[Value]) -> impl Iterator<Item = String> {
+fn warnings_about_missing_clusters(objects: &[Value]) -> impl Iterator<Item = String> {
     let known: Vec<&Value> = objects
         .iter()
         .filter(|object| object["kind"] == "TalosCluster")

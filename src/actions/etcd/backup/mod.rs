@@ -33,7 +33,7 @@ use kube::{Api, Client, ResourceExt as _};
 use serde_json::json;
 
 /// What a user's name for a backup refers to.
-enum Named {
+enum NameMatch {
     Backup(Box<TalosEtcdBackup>),
     /// The name is that of a cluster. These are its backups, and there is at least one.
     Cluster(Vec<TalosEtcdBackup>),
@@ -42,9 +42,9 @@ enum Named {
 /// Returns the backup with this name. If the name is that of a cluster, the error lists the
 /// cluster's backups.
 pub async fn find_backup(client: &Client, namespace: &str, name: &str) -> Result<TalosEtcdBackup> {
-    match named(client, namespace, name).await? {
-        Named::Backup(backup) => Ok(*backup),
-        Named::Cluster(backups) => bail!(choices(name, &backups)),
+    match look_up_name(client, namespace, name).await? {
+        NameMatch::Backup(backup) => Ok(*backup),
+        NameMatch::Cluster(backups) => bail!(ambiguous_name_message(name, &backups)),
     }
 }
 
@@ -54,19 +54,19 @@ pub async fn find_backup_or_only(
     namespace: &str,
     name: &str,
 ) -> Result<TalosEtcdBackup> {
-    match named(client, namespace, name).await? {
-        Named::Backup(backup) => Ok(*backup),
-        Named::Cluster(backups) => match backups.as_slice() {
+    match look_up_name(client, namespace, name).await? {
+        NameMatch::Backup(backup) => Ok(*backup),
+        NameMatch::Cluster(backups) => match backups.as_slice() {
             [only] => Ok(only.clone()),
-            several => bail!(choices(name, several)),
+            several => bail!(ambiguous_name_message(name, several)),
         },
     }
 }
 
-async fn named(client: &Client, namespace: &str, name: &str) -> Result<Named> {
+async fn look_up_name(client: &Client, namespace: &str, name: &str) -> Result<NameMatch> {
     let api: Api<TalosEtcdBackup> = Api::namespaced(client.clone(), namespace);
     if let Some(backup) = bounded("reading the backup", api.get_opt(name)).await? {
-        return Ok(Named::Backup(Box::new(backup)));
+        return Ok(NameMatch::Backup(Box::new(backup)));
     }
     let all = object::list::<TalosEtcdBackup>(client, namespace, &ListParams::default()).await?;
     let backups: Vec<TalosEtcdBackup> = all
@@ -75,7 +75,7 @@ async fn named(client: &Client, namespace: &str, name: &str) -> Result<Named> {
         .filter(|backup| backup.spec.cluster_ref.name == name)
         .collect();
     if !backups.is_empty() {
-        return Ok(Named::Cluster(backups));
+        return Ok(NameMatch::Cluster(backups));
     }
     ensure!(
         find::<TalosCluster>(client, namespace, name).await.is_err(),
@@ -84,7 +84,7 @@ async fn named(client: &Client, namespace: &str, name: &str) -> Result<Named> {
     bail!(not_found("TalosEtcdBackup", name, namespace))
 }
 
-fn choices(cluster: &str, backups: &[TalosEtcdBackup]) -> String {
+fn ambiguous_name_message(cluster: &str, backups: &[TalosEtcdBackup]) -> String {
     let names: Vec<_> = backups.iter().map(TalosEtcdBackup::name_any).collect();
     format!(
         "{cluster} is a cluster. Name one of its backups: {}",
@@ -104,7 +104,7 @@ pub async fn request_snapshot(
 /// Waits until the controller has handled a request for a snapshot, and returns the new snapshot.
 /// `backup` is the object that [`request_snapshot`] has returned.
 pub async fn requested_snapshot(client: &Client, mut backup: TalosEtcdBackup) -> Result<Snapshot> {
-    let before = newest(&backup).map(|snapshot| snapshot.name.clone());
+    let previous_name = newest(&backup).map(|snapshot| snapshot.name.clone());
     let mut follower = Follower::new(client, &backup);
     while is_requested(&backup) {
         match follower.next().await? {
@@ -113,8 +113,9 @@ pub async fn requested_snapshot(client: &Client, mut backup: TalosEtcdBackup) ->
             Update::Unreachable(_) => {}
         }
     }
-    let taken = newest(&backup).filter(|snapshot| Some(&snapshot.name) != before.as_ref());
-    match (taken, problem(&backup)) {
+    let new_snapshot =
+        newest(&backup).filter(|snapshot| Some(&snapshot.name) != previous_name.as_ref());
+    match (new_snapshot, problem(&backup)) {
         (Some(snapshot), None) => Ok(snapshot.clone()),
         (_, Some(why)) => bail!("{why}"),
         (None, None) => bail!("the request was removed, and there is no new snapshot"),

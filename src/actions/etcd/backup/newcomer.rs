@@ -5,7 +5,7 @@
 
 use super::request::Request;
 use crate::access::{Factory, Maintenance};
-use crate::actions::cluster::init::{Candidate, check_installer, sighted};
+use crate::actions::cluster::init::{Candidate, check_installer, discovered_machine};
 use crate::actions::config::ClusterObjects;
 use crate::actions::files::git_folder::documents;
 use crate::actions::machine::approval::{ApprovalRequest, Installation};
@@ -48,34 +48,36 @@ pub(super) fn plan(
     new: &[(NodeAddress, Box<Maintenance>)],
     request: &Request,
 ) -> Result<Vec<(Succession, Candidate)>> {
-    let mut places: Vec<Option<TalosMachine>> = vec![None; new.len()];
+    let mut predecessors: Vec<Option<TalosMachine>> = vec![None; new.len()];
+    // Each rule is tried for all machines before the next, so that a weak match cannot take a
+    // control plane that another machine matches better.
     let rules: [fn(&TalosMachine, NodeAddress, &Maintenance) -> bool; 3] = [
         |old, _, seen| is_same(old, &seen.identity),
         |old, address, _| addresses(old).any(|known| known == address),
         |_, _, _| true,
     ];
     for fits in rules {
-        for (place, (address, seen)) in places.iter_mut().zip(new) {
-            if place.is_none() {
-                *place = old
+        for (predecessor, (address, seen)) in predecessors.iter_mut().zip(new) {
+            if predecessor.is_none() {
+                *predecessor = old
                     .iter()
                     .position(|lost| fits(lost, *address, seen))
                     .map(|index| old.remove(index));
             }
         }
     }
-    let planned = new.iter().zip(places).map(|((address, seen), old)| {
+    let planned = new.iter().zip(predecessors).map(|((address, seen), old)| {
         let old = old.with_context(|| {
             format!("no lost control plane is left for {address}. Add it after the restore, with ichor machine add")
         })?;
-        successor((objects, secrets), &old, (*address, seen), request)
+        plan_successor((objects, secrets), &old, (*address, seen), request)
             .with_context(|| format!("machine {address}"))
     });
     planned.collect()
 }
 
 /// Builds the TalosMachine for the machine at `address` that replaces the control plane `old`.
-fn successor(
+fn plan_successor(
     (objects, secrets): (&ClusterObjects, &Secrets),
     old: &TalosMachine,
     (address, seen): (NodeAddress, &Maintenance),
@@ -87,19 +89,19 @@ fn successor(
             "it runs Talos {release}, which is older than {contract} of its cluster. Boot a newer image"
         );
     }
-    let given = |values: &[(NodeAddress, String)]| {
+    let value_for_machine = |values: &[(NodeAddress, String)]| {
         values
             .iter()
             .find(|(target, _)| *target == address)
             .map(|(_, value)| value.clone())
     };
     let network = old.spec.network.clone().unwrap_or_default();
-    let mut machine = sighted(&cluster.name_any(), address, seen)?;
+    let mut machine = discovered_machine(&cluster.name_any(), address, seen)?;
     let wanted = ApprovalRequest {
         role: Some(MachineRole::ControlPlane),
         hostname: old.spec.hostname.clone(),
-        disk: given(&request.disks),
-        link: given(&request.links).or(network
+        disk: value_for_machine(&request.disks),
+        link: value_for_machine(&request.links).or(network
             .interface
             .filter(|mac| seen.identity.macs.contains(mac))),
         addresses: network.addresses,
@@ -148,7 +150,7 @@ fn successor(
         address: address.to_string(),
         is_sent: false,
     };
-    let objects = retargeted(objects, std::slice::from_ref(&succession)).objects(&machine);
+    let objects = with_new_targets(objects, std::slice::from_ref(&succession)).objects(&machine);
     let (rendered, claims) = objects.first(secrets)?;
     check_installer(&machine, &rendered)?;
     if let Some(moved) = moves_to(address.ip(), &claims) {
@@ -166,9 +168,12 @@ fn successor(
     ))
 }
 
-/// Returns a copy of the objects in which patches and storages target the new machines instead of
-/// the lost ones.
-pub(super) fn retargeted(objects: &ClusterObjects, successions: &[Succession]) -> ClusterObjects {
+/// Returns a copy of the objects in which patches and TalosStorages target the new machines
+/// instead of the lost ones.
+pub(super) fn with_new_targets(
+    objects: &ClusterObjects,
+    successions: &[Succession],
+) -> ClusterObjects {
     let mut objects = objects.clone();
     let patches = objects
         .patches
@@ -193,14 +198,14 @@ pub(super) fn retargeted(objects: &ClusterObjects, successions: &[Succession]) -
     objects
 }
 
-/// Returns the YAML that a user must apply to the restored cluster: the patches and storages whose
-/// targets have changed, and the new machines.
-pub(super) fn changes(
+/// Returns the YAML that a user must apply to the restored cluster: the patches and TalosStorages
+/// whose targets have changed, and the new machines.
+pub(super) fn follow_up_manifests(
     objects: &ClusterObjects,
     successions: &[Succession],
     machines: &[TalosMachine],
 ) -> Result<String> {
-    let new = retargeted(objects, successions);
+    let new = with_new_targets(objects, successions);
     let mut changed = Vec::new();
     for (_, mut patch) in objects
         .patches

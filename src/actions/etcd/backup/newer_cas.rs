@@ -25,25 +25,24 @@ use kube::{Api, Client, ResourceExt as _};
 use serde_json::json;
 
 /// The advice in errors about a machine that has other CAs than the restore.
-pub(super) const REMEDY: &str = "If a CA was rotated after the snapshot, add --bundle FILE with the secrets bundle from that rotation";
+pub(super) const ROTATED_CA_ADVICE: &str = "If a CA was rotated after the snapshot, add --bundle FILE with the secrets bundle from that rotation";
 
 /// Returns the CAs for which the user's bundle is ahead of the machines: every control plane that
 /// responds still issues certificates from the CA of the older bundle.
 ///
 /// The control planes in `listed` are read, or those in the saved objects if `listed` is empty.
-pub(super) async fn not_reached(
+pub(super) async fn cas_not_yet_rotated(
     dialer: &Dialer,
     saved: &Saved,
     listed: &[NodeAddress],
 ) -> Vec<String> {
-    let Some((text, older)) = saved
-        .older
-        .as_deref()
-        .and_then(|text| Some((text, SecretsBundle::parse(text).ok()?)))
-    else {
+    let Some(older_text) = saved.older.as_deref() else {
         return Vec::new();
     };
-    let known = saved
+    let Ok(older) = SecretsBundle::parse(older_text) else {
+        return Vec::new();
+    };
+    let saved_addresses = saved
         .objects
         .iter()
         .flat_map(|objects| &objects.machines)
@@ -64,13 +63,13 @@ pub(super) async fn not_reached(
         listed
             .iter()
             .copied()
-            .chain(known)
+            .chain(saved_addresses)
             .map(|address| Box::pin(read(address))),
     )
     .await;
     let configs: Vec<_> = configs.into_iter().flatten().collect();
-    let is_older = |ca: &ClusterCa| {
-        CaPair::read(text, part(*ca)).is_ok_and(|old| {
+    let still_issues_from_older = |ca: &ClusterCa| {
+        CaPair::read(older_text, part(*ca)).is_ok_and(|old| {
             let issues = |config: &String| {
                 Trust::read(config, *ca).is_some_and(|trust| old.is(&trust.issuing))
             };
@@ -79,7 +78,7 @@ pub(super) async fn not_reached(
     };
     ClusterCa::ALL
         .into_iter()
-        .filter(is_older)
+        .filter(still_issues_from_older)
         .map(|ca| ca.field().to_owned())
         .collect()
 }
@@ -89,25 +88,26 @@ pub(super) async fn not_reached(
 ///
 /// The Talos CA needs no check, because the machine has accepted the connection on which `config`
 /// was read.
-pub(super) fn check(
+pub(super) fn check_kubernetes_ca(
     bundle: &SecretsBundle,
     address: NodeAddress,
     config: Option<&str>,
     now: jiff::Timestamp,
 ) -> Result<Option<String>> {
-    let Some(runs) = config.and_then(|text| Trust::read(text, ClusterCa::Kubernetes)) else {
+    let Some(running_trust) = config.and_then(|text| Trust::read(text, ClusterCa::Kubernetes))
+    else {
         return Ok(Some(format!(
-            "Ichor cannot read the Kubernetes CA of {address}, so it does not know whether the secrets of this restore fit. {REMEDY}. --yes does not confirm this"
+            "Ichor cannot read the Kubernetes CA of {address}, so it does not know whether the secrets of this restore fit. {ROTATED_CA_ADVICE}. --yes does not confirm this"
         )));
     };
     let ca = bundle.kubernetes_ca(now)?;
-    let issuing = certificates(runs.issuing.as_bytes());
+    let issuing = certificates(running_trust.issuing.as_bytes());
     let is_trusted = ca
         .trusted_der()
         .any(|trusted| issuing.iter().any(|own| own == trusted.as_ref()));
     ensure!(
-        is_trusted && runs.has(&ca.certificate_pem()),
-        "{address} has another Kubernetes CA than the secrets of this restore, so nothing was wiped. {REMEDY}"
+        is_trusted && running_trust.has(&ca.certificate_pem()),
+        "{address} has another Kubernetes CA than the secrets of this restore, so nothing was wiped. {ROTATED_CA_ADVICE}"
     );
     Ok(None)
 }
@@ -115,7 +115,7 @@ pub(super) fn check(
 /// Passes the current CAs to each Ichor in the restored cluster whose objects still have older CAs.
 /// The CAs are compared with those of the control plane `machine`, and stored in a Secret beside
 /// each outdated TalosCluster.
-pub(super) async fn hand_over(
+pub(super) async fn store_newer_cas(
     client: &Client,
     dialer: &Dialer,
     saved: &Saved,
@@ -152,8 +152,13 @@ pub(super) async fn hand_over(
         .await?;
     let config = connection.configuration().await?;
     for cluster in &clusters {
-        if let Some(secret) =
-            Box::pin(secret_for(client, cluster, saved, config.as_deref())).await?
+        if let Some(secret) = Box::pin(build_newer_cas_secret(
+            client,
+            cluster,
+            saved,
+            config.as_deref(),
+        ))
+        .await?
         {
             let secrets: Api<Secret> =
                 Api::namespaced(client.clone(), &cluster.namespace().unwrap_or_default());
@@ -171,7 +176,7 @@ pub(super) async fn hand_over(
 
 /// Builds the Secret with the newer CAs for a restored TalosCluster. Returns `None` if the restored
 /// objects already have the CAs of the machine's configuration `config`.
-async fn secret_for(
+async fn build_newer_cas_secret(
     client: &Client,
     cluster: &TalosCluster,
     saved: &Saved,
@@ -192,11 +197,12 @@ async fn secret_for(
     for ca in ClusterCa::ALL {
         let own = CaPair::read(&saved.text, part(ca))?;
         file = own.put_into(file.as_bytes(), None)?.to_string();
-        if let Some((runs, in_bundle)) = config
-            .and_then(|text| Trust::read(text, ca))
-            .zip(keychain.in_bundle(ca).ok())
-            && let Some(record) =
-                after_restore(&wanted(ca, (&own, &name), &in_bundle, restored), &runs)
+        if let Some(running_trust) = config.and_then(|text| Trust::read(text, ca))
+            && let Ok(in_bundle) = keychain.in_bundle(ca)
+            && let Some(record) = after_restore(
+                &wanted(ca, (&own, &name), &in_bundle, restored),
+                &running_trust,
+            )
         {
             current.set(ca, record);
         }
@@ -234,13 +240,14 @@ mod tests {
         let address = "10.5.0.2".parse()?;
         let now = "2027-01-01T00:00:00Z".parse()?;
         assert_eq!(
-            check(&bundle, address, Some(&unparsable("v1.13")?), now)?,
+            check_kubernetes_ca(&bundle, address, Some(&unparsable("v1.13")?), now)?,
             None
         );
-        let other = check(&bundle, address, Some(&unparsable("v1.14")?), now);
+        let other = check_kubernetes_ca(&bundle, address, Some(&unparsable("v1.14")?), now);
         assert!(other.is_err_and(|error| error.to_string().contains("another Kubernetes CA")));
         for unread in [None, Some("cluster: [")] {
-            let warning = check(&bundle, address, unread, now)?.context("no warning")?;
+            let warning =
+                check_kubernetes_ca(&bundle, address, unread, now)?.context("no warning")?;
             assert!(warning.contains("cannot read the Kubernetes CA of 10.5.0.2"));
         }
         Ok(())

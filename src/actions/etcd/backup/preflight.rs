@@ -12,30 +12,34 @@ use kube::Client;
 use std::time::Duration;
 
 /// Time limit for reading the store, which may be reachable only from the controller.
-const LIMIT: Duration = Duration::from_secs(15);
+const STORE_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Fails if the `named` snapshot, or else the newest, certainly cannot be restored. Returns a
+/// Fails if the requested snapshot, or else the newest, certainly cannot be restored. Returns a
 /// warning if the restore may fail.
 pub async fn try_restore(
     client: &Client,
     backup: &TalosEtcdBackup,
-    named: Option<&str>,
+    requested_name: Option<&str>,
     identities: Identities,
 ) -> Result<Option<String>> {
-    let listed = select_snapshot(backup, named).map_err(anyhow::Error::msg)?;
-    let Some(name) = listed.map(|snapshot| snapshot.name.as_str()).or(named) else {
+    let status_entry = select_snapshot(backup, requested_name).map_err(anyhow::Error::msg)?;
+    let Some(name) = status_entry
+        .map(|snapshot| snapshot.name.as_str())
+        .or(requested_name)
+    else {
         return Ok(None);
     };
     let read = async {
         let source = Source::of_backup(client, backup).await?;
-        if named.is_none() && !source.has(name).await? {
+        if requested_name.is_none() && !source.has(name).await? {
             return Ok(None);
         }
         let snapshot = source.snapshot(Some(name), identities.clone()).await?;
         snapshot.try_identities().await.map(|()| Some(snapshot))
     };
-    match tokio::time::timeout(LIMIT, Box::pin(read)).await {
+    match tokio::time::timeout(STORE_TIMEOUT, Box::pin(read)).await {
         Ok(Ok(Some(snapshot))) => {
+            // Without recorded keys, the snapshot cannot be compared with the cluster's keys.
             return Ok(snapshot.keys().is_none().then(|| KEYS_UNCHECKED.to_owned()));
         }
         Ok(Ok(None)) => bail!(
@@ -50,7 +54,7 @@ pub async fn try_restore(
     // The snapshot could not be read, so at least compare the identities with the backup's
     // recipients.
     let encryption = backup.spec.encryption.as_ref();
-    let is_encrypted = listed.is_some_and(|snapshot| snapshot.encrypted);
+    let is_encrypted = status_entry.is_some_and(|snapshot| snapshot.encrypted);
     if !is_encrypted
         || encryption.is_none_or(|encryption| identities.match_any(&encryption.recipients))
     {
@@ -58,7 +62,7 @@ pub async fn try_restore(
     }
     let mismatch = "the identity belongs to none of spec.encryption.recipients of the backup";
     ensure!(
-        named.is_some(),
+        requested_name.is_some(),
         "{mismatch}. Use the right key. If the snapshot is older than these recipients, add --snapshot {name}"
     );
     Ok(Some(format!(

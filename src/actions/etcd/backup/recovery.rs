@@ -7,8 +7,8 @@
 //! [`Recovery::run`] carries it out. If a run is killed, the next run continues from the state
 //! folder and no longer needs the store.
 
-use super::newcomer::{Succession, changes, retargeted};
-use super::newer_cas::not_reached;
+use super::newcomer::{Succession, follow_up_manifests, with_new_targets};
+use super::newer_cas::cas_not_yet_rotated;
 use super::request::Request;
 use super::runner::Runner;
 use super::source::stored_objects;
@@ -46,12 +46,14 @@ use std::time::Duration;
 use tempfile::TempDir;
 
 /// The file in the state folder that holds the [`State`].
-const STATE: &str = "restore.json";
+const STATE_FILE: &str = "restore.json";
 /// The name prefix of the folder with the copy of the snapshot.
-const COPY: &str = "snapshot-";
+const COPY_FOLDER_PREFIX: &str = "snapshot-";
 /// The file with the objects that the user must apply after the restore.
-const CHANGES: &str = "new-machines.yaml";
+const FOLLOW_UP_FILE: &str = "new-machines.yaml";
 const DAY: Duration = Duration::from_hours(24);
+/// The intervals and time limits of the operation's steps. The one-day limits are so high that the
+/// user's `--timeout` normally ends a wait first.
 const SETTINGS: Settings = Settings {
     recheck: Duration::ZERO,
     watch: Duration::from_secs(1),
@@ -63,8 +65,7 @@ const SETTINGS: Settings = Settings {
     history: DAY,
 };
 
-/// Everything that a later run needs to continue, except the secrets. The state contains no
-/// secrets.
+/// Everything that a later run needs to continue, except the secrets.
 #[derive(Serialize, Deserialize)]
 struct State {
     /// The values of `--from` and `--control-planes`. A later run must use the same values.
@@ -98,7 +99,7 @@ pub struct Recovery {
     folder: StateFolder,
     /// The folder with a new copy of the snapshot. It is deleted on drop, unless the restore
     /// begins.
-    unconfirmed: Option<TempDir>,
+    unconfirmed_copy: Option<TempDir>,
     state: State,
     saved: Saved,
     dialer: Dialer,
@@ -111,7 +112,7 @@ impl Recovery {
     /// is changed.
     pub async fn open(request: Request, dialer: Dialer) -> Result<Self> {
         let folder = StateFolder::open(&request.folder, "backup restore")?;
-        let asked = (
+        let arguments = (
             request.location.from.clone(),
             request
                 .control_planes
@@ -119,12 +120,12 @@ impl Recovery {
                 .map(ToString::to_string)
                 .collect(),
         );
-        let earlier: Option<State> = folder.json(STATE)?;
+        let earlier: Option<State> = folder.json(STATE_FILE)?;
         let mut snapshot = match &earlier {
             Some(state) => {
-                state.check_continued_by(&request, &asked, &folder)?;
-                Source::folder(&state.copy(&folder)?)?
-                    .snapshot(Some(state.snapshot()), request.identities.clone())
+                state.check_continued_by(&request, &arguments, &folder)?;
+                Source::folder(&state.copy_path(&folder)?)?
+                    .snapshot(Some(state.snapshot_name()), request.identities.clone())
                     .await?
             }
             None => {
@@ -133,18 +134,7 @@ impl Recovery {
                     .await?
             }
         };
-        let texts = if request.objects.is_empty() {
-            match Saved::text_of(&snapshot).await {
-                // With `--bundle` and `--control-planes`, the objects are not needed to restore
-                // machines that are already configured.
-                Err(_) if request.bundle.is_some() && !request.control_planes.is_empty() => {
-                    Vec::new()
-                }
-                text => Vec::from_iter(text?),
-            }
-        } else {
-            request.objects.clone()
-        };
+        let texts = object_texts(&request, &snapshot).await?;
         let mut saved = Saved::parse(
             &texts,
             request.bundle.as_deref(),
@@ -152,23 +142,22 @@ impl Recovery {
         )?;
         let older_cas = match &earlier {
             Some(state) => state.older_cas.clone(),
-            None => Box::pin(not_reached(&dialer, &saved, &request.control_planes)).await,
-        };
-        saved.keep_older(&older_cas)?;
-        saved.prepare_for(snapshot.keys());
-        snapshot.owner = Some(saved.owner()?);
-        let (copy, unconfirmed) = if let Some(state) = &earlier {
-            (state.copy(&folder)?, None)
-        } else {
-            let new = TempDir::with_prefix_in(COPY, &folder.path)
-                .with_context(|| format!("writing in {}", folder.path.display()))?;
-            let store = Store::folder(new.path())?;
-            // The state folder may be inside a Git repository, and the snapshot must not be
-            // committed.
-            store.write(".gitignore", b"*\n".to_vec()).await?;
-            if let Some(stored) = stored_objects(&snapshot).await? {
-                store.write(&objects_of(&snapshot.name), stored).await?;
+            None => {
+                Box::pin(cas_not_yet_rotated(
+                    &dialer,
+                    &saved,
+                    &request.control_planes,
+                ))
+                .await
             }
+        };
+        saved.use_older_cas(&older_cas)?;
+        saved.allow_unencrypted_objects(snapshot.keys());
+        snapshot.owner = Some(saved.owner()?);
+        let (copy, unconfirmed_copy) = if let Some(state) = &earlier {
+            (state.copy_path(&folder)?, None)
+        } else {
+            let new = create_copy_folder(&folder, &snapshot).await?;
             (new.path().to_owned(), Some(new))
         };
         let (snapshot, _) = snapshot.keep(&copy).await?;
@@ -184,9 +173,10 @@ impl Recovery {
             unchecked = found.unchecked;
             let successions;
             (successions, candidates) = found.newcomers.into_iter().unzip();
+            // The operation is never stored in an API server, and refers to no TalosEtcdBackup.
             let operation = new_restore(&found.cluster.name_any(), "", ("", &snapshot.name), None);
             State {
-                request: asked,
+                request: arguments,
                 copy: copy
                     .file_name()
                     .unwrap_or_default()
@@ -212,7 +202,7 @@ impl Recovery {
             dialer,
             retry: request.retry,
             timeout: request.timeout,
-            unconfirmed,
+            unconfirmed_copy,
         })
     }
 
@@ -226,7 +216,7 @@ impl Recovery {
     }
 
     /// Describes which PVCs the restore destroys. The running cluster is asked first. If that
-    /// fails, the snapshot's record is used.
+    /// fails, the PVCs that were recorded with the snapshot are used.
     pub async fn data_loss(&self) -> Vec<String> {
         let impact = async {
             let wipe = self
@@ -234,7 +224,7 @@ impl Recovery {
                 .as_ref()
                 .context("an earlier run has begun the restore")?;
             let name = self.state.cluster.name_any();
-            let kubernetes = Nodes::new(self.client().await?, &name, Vec::new());
+            let kubernetes = Nodes::new(self.admin_client().await?, &name, Vec::new());
             let drivers = &self.state.cluster.spec.external_storage_drivers;
             Ok(kubernetes.impact(wipe, drivers).await?)
         };
@@ -250,7 +240,7 @@ impl Recovery {
     }
 
     /// Returns an administrator's client for the endpoint of the cluster.
-    async fn client(&self) -> Result<kube::Client> {
+    async fn admin_client(&self) -> Result<kube::Client> {
         let cluster = &self.state.cluster;
         let now = clock::now();
         let config = ClientConfig::kubernetes(
@@ -270,16 +260,18 @@ impl Recovery {
         report: &mut dyn FnMut(Event),
     ) -> Result<(String, Vec<String>), InitError> {
         let mut progress = Progress::new(report, self.timeout);
-        if let Some(copy) = self.unconfirmed.take() {
+        if let Some(copy) = self.unconfirmed_copy.take() {
             // The restore begins, so later runs need the copy of the snapshot.
             let _path = copy.keep();
         }
         self.save()?;
-        Box::pin(self.configure(&mut progress)).await?;
+        Box::pin(self.configure_new_machines(&mut progress)).await?;
         let lease = Fence::new();
+        // Calls are sent only while the fence is open. No controller competes with this command, so
+        // the fence simply stays open for a day.
         lease.extend(clock::monotonic(), DAY);
-        let client = self.client().await?;
-        let begun = clock::monotonic();
+        let client = self.admin_client().await?;
+        let started_at = clock::monotonic();
         if self.retry {
             let mut facts = self.facts(Duration::ZERO);
             facts
@@ -293,7 +285,7 @@ impl Recovery {
         loop {
             let before = self.status();
             if let Some(why) = before.failure_reason {
-                return Err(InitError::Ask(format!(
+                return Err(InitError::NeedsUser(format!(
                     "{why}. To resume, run the command again with --retry"
                 )));
             }
@@ -304,23 +296,24 @@ impl Recovery {
                 .map(|condition| condition.message.clone())
                 .unwrap_or_default();
             if self.state.is_completed() {
-                let copy = self.state.copy(&self.folder)?;
+                let copy = self.state.copy_path(&self.folder)?;
                 std::fs::remove_dir_all(&copy).with_context(|| {
                     format!(
                         "etcd is restored, but {} could not be deleted",
                         copy.display()
                     )
                 })?;
-                return Ok((message, self.follow_up()?));
+                return Ok((message, self.write_follow_up()?));
             }
-            Box::pin(self.step(self.facts(clock::monotonic() - begun), &client, &lease)).await?;
+            Box::pin(self.step(self.facts(clock::monotonic() - started_at), &client, &lease))
+                .await?;
             let after = self.status();
             match before
                 .stage
                 .filter(|stage| Some(stage) != after.stage.as_ref())
             {
                 Some(stage) => progress.done(stage),
-                None if let Some(text) = awaited(&self.state.operation) => {
+                None if let Some(text) = describe_wait(&self.state.operation) => {
                     progress.wait(text).await?;
                 }
                 None => {}
@@ -328,8 +321,8 @@ impl Recovery {
         }
     }
 
-    /// Advances each machine by one step, as the controller does. An order is sent only after its
-    /// record is saved in the state folder [at-most-once].
+    /// Advances each machine by one step, as the controller does. A call that changes a machine is
+    /// sent only after the status in the state folder announces it [at-most-once].
     async fn step(
         &mut self,
         mut facts: OperationFacts,
@@ -368,7 +361,7 @@ impl Recovery {
     }
 
     /// Sends each new machine its configuration, at most once.
-    async fn configure(&mut self, progress: &mut Progress<'_>) -> Result<()> {
+    async fn configure_new_machines(&mut self, progress: &mut Progress<'_>) -> Result<()> {
         while let Some(index) = self
             .state
             .successions
@@ -387,7 +380,7 @@ impl Recovery {
                 .as_ref()
                 .zip(machine)
                 .context("the objects of the first run are missing")?;
-            let (rendered, _) = retargeted(objects, &self.state.successions)
+            let (rendered, _) = with_new_targets(objects, &self.state.successions)
                 .objects(machine)
                 .first(&self.saved.secrets)?;
             let pin = machine
@@ -396,9 +389,10 @@ impl Recovery {
                 .as_deref()
                 .unwrap_or_default();
             let seen = Box::pin(pinned(&self.dialer, address.parse()?, pin)).await;
-            let again = self.state.how_to_start_again(&self.folder)?;
-            let seen =
-                seen.map_err(|error| anyhow!("machine {address}: {}. {again}", error.message))?;
+            let restart_advice = self.state.how_to_start_again(&self.folder)?;
+            let seen = seen.map_err(|error| {
+                anyhow!("machine {address}: {}. {restart_advice}", error.message)
+            })?;
             super::newcomer::register_schematic(&objects.cluster.spec, &seen.hardware).await?;
             self.state.successions[index].is_sent = true;
             // `applied_at` tells the steps that the machine does not respond because it is
@@ -428,7 +422,7 @@ impl Recovery {
     /// The restored objects still describe the machines at the time of the snapshot. Ichor does not
     /// run these commands itself, because only the user knows that the lost machines will not
     /// return.
-    fn follow_up(&self) -> Result<Vec<String>> {
+    fn write_follow_up(&self) -> Result<Vec<String>> {
         let State {
             successions,
             machines,
@@ -465,11 +459,13 @@ impl Recovery {
             format!("kubectl delete {lost}"),
         ];
         if !successions.is_empty() {
-            self.folder
-                .write(CHANGES, &changes(objects, successions, machines)?)?;
+            self.folder.write(
+                FOLLOW_UP_FILE,
+                &follow_up_manifests(objects, successions, machines)?,
+            )?;
             commands.push(format!(
                 "kubectl apply -f {}",
-                self.folder.path.join(CHANGES).display()
+                self.folder.path.join(FOLLOW_UP_FILE).display()
             ));
         }
         commands.push(format!(
@@ -525,24 +521,24 @@ impl Recovery {
 
     fn save(&self) -> Result<()> {
         self.folder
-            .write(STATE, &serde_json::to_string_pretty(&self.state)?)
+            .write(STATE_FILE, &serde_json::to_string_pretty(&self.state)?)
     }
 }
 
 impl State {
-    /// Fails unless this restore is unfinished, and `request` asks for the same restore. `asked` is
-    /// the request in the form of [`Self::request`].
+    /// Fails unless this restore is unfinished, and `request` asks for the same restore. `arguments`
+    /// is the request in the form of [`Self::request`].
     fn check_continued_by(
         &self,
         request: &Request,
-        asked: &(String, Vec<String>),
+        arguments: &(String, Vec<String>),
         folder: &StateFolder,
     ) -> Result<()> {
-        let name = self.snapshot();
+        let name = self.snapshot_name();
         let path = folder.path.display();
         ensure!(
             !self.is_completed(),
-            "an earlier run has restored {name}. To restore again, delete {path}/{STATE}"
+            "an earlier run has restored {name}. To restore again, delete {path}/{STATE_FILE}"
         );
         let is_same_snapshot = request
             .snapshot
@@ -555,7 +551,7 @@ impl State {
             format!(" --control-planes {}", control_planes.join(","))
         };
         ensure!(
-            self.request == *asked && is_same_snapshot,
+            self.request == *arguments && is_same_snapshot,
             "{path} has an unfinished restore of {name}. To continue it, use --from {from}{control_planes_flag}. {}",
             self.how_to_start_again(folder)?
         );
@@ -564,22 +560,22 @@ impl State {
 
     /// Returns the path of the folder with the copy of the snapshot. The stored name is validated,
     /// because this folder is deleted at the end.
-    fn copy(&self, folder: &StateFolder) -> Result<PathBuf> {
+    fn copy_path(&self, folder: &StateFolder) -> Result<PathBuf> {
         let id = self
             .copy
-            .strip_prefix(COPY)
+            .strip_prefix(COPY_FOLDER_PREFIX)
             .filter(|id| id.chars().all(char::is_alphanumeric));
         ensure!(
             id.is_some(),
             "{} is damaged",
-            folder.path.join(STATE).display()
+            folder.path.join(STATE_FILE).display()
         );
         Ok(folder.path.join(&self.copy))
     }
 
     fn how_to_start_again(&self, folder: &StateFolder) -> Result<String> {
-        let state = folder.path.join(STATE);
-        let copy = self.copy(folder)?;
+        let state = folder.path.join(STATE_FILE);
+        let copy = self.copy_path(folder)?;
         Ok(format!(
             "To start again, delete only {}. etcd may be wiped, and {} has a copy of the snapshot for --from",
             state.display(),
@@ -587,7 +583,7 @@ impl State {
         ))
     }
 
-    fn snapshot(&self) -> &str {
+    fn snapshot_name(&self) -> &str {
         ichor_core::operations::Request::of(&self.operation.spec)
             .subject()
             .unwrap_or_default()
@@ -598,8 +594,35 @@ impl State {
     }
 }
 
+/// Returns the texts with the cluster's objects: those that the user has given, or else those that
+/// are stored with the snapshot.
+async fn object_texts(request: &Request, snapshot: &Packed) -> Result<Vec<String>> {
+    if !request.objects.is_empty() {
+        return Ok(request.objects.clone());
+    }
+    match Saved::text_of(snapshot).await {
+        // With `--bundle` and `--control-planes`, the objects are not needed to restore machines
+        // that are already configured.
+        Err(_) if request.bundle.is_some() && !request.control_planes.is_empty() => Ok(Vec::new()),
+        text => Ok(Vec::from_iter(text?)),
+    }
+}
+
+/// Creates the folder for the local copy of a snapshot, and copies the snapshot's objects into it.
+async fn create_copy_folder(folder: &StateFolder, snapshot: &Packed) -> Result<TempDir> {
+    let new = TempDir::with_prefix_in(COPY_FOLDER_PREFIX, &folder.path)
+        .with_context(|| format!("writing in {}", folder.path.display()))?;
+    let store = Store::folder(new.path())?;
+    // The state folder may be inside a Git repository, and the snapshot must not be committed.
+    store.write(".gitignore", b"*\n".to_vec()).await?;
+    if let Some(stored) = stored_objects(snapshot).await? {
+        store.write(&objects_of(&snapshot.name), stored).await?;
+    }
+    Ok(new)
+}
+
 /// Says what a restore waits for; `None` if it can go on at once.
-fn awaited(operation: &TalosOperation) -> Option<String> {
+fn describe_wait(operation: &TalosOperation) -> Option<String> {
     let status = operation.status.as_ref()?;
     if status.phase == OperationPhase::Paused {
         let waiting = crate::actions::api::conditions::find(

@@ -2,7 +2,7 @@
 //! actions.
 
 use super::Saved;
-use super::newer_cas::hand_over;
+use super::newer_cas::store_newer_cas;
 use crate::access::store::Packed;
 use crate::access::{Fresh, Nodes, Restorer, etcd_host};
 use crate::runtime::clock;
@@ -16,7 +16,7 @@ use ichor_crds::EtcdRestore;
 use ichor_talos::Dialer;
 use jiff::Timestamp;
 
-const NO_RESTORE: &str = "the state folder has a step that is not part of a restore";
+const NOT_A_RESTORE_STEP: &str = "the state folder has a step that is not part of a restore";
 
 /// Works on the machines of one restore.
 pub(super) struct Runner<'a> {
@@ -32,8 +32,9 @@ pub(super) struct Runner<'a> {
 }
 
 impl Runner<'_> {
-    /// Runs the current step of one machine. An action that needs no record is carried out here. An
-    /// order is returned in the result, because the caller must record it first.
+    /// Runs the current step of one machine. An action that is safe to repeat is carried out here.
+    /// A call that may be sent only once is returned in the result, because the caller must first
+    /// save it in the operation's status.
     pub(super) async fn step(&self, mut task: Task) -> anyhow::Result<Progress<Fresh>> {
         let result = match decide(&mut task, self).await {
             Ok(Action::None(progress)) => Ok(*progress),
@@ -42,17 +43,17 @@ impl Runner<'_> {
                 task.now = clock::now();
                 Ok(then(&task, result))
             }
-            Ok(_) => Err(StepError::fail(NO_RESTORE)),
+            Ok(_) => Err(StepError::fail(NOT_A_RESTORE_STEP)),
             Err(error) => Err(error),
         };
         task.settle(result)
     }
 
     async fn carry_out(&self, task: &Task, action: RestoreAction<Fresh>) -> Result<(), String> {
-        // Store the newer CAs before the mark. The mark restarts Ichor's Pods, which then read the
+        // Store the newer CAs first, because `Mark` restarts Ichor's Pods, which then read the
         // Secret with these CAs.
         if matches!(action, RestoreAction::Mark) {
-            let handed_over = Box::pin(hand_over(
+            let handed_over = Box::pin(store_newer_cas(
                 self.client,
                 self.dialer,
                 self.saved,
@@ -83,7 +84,7 @@ impl Reader<Fresh> for Runner<'_> {
     }
 
     fn cluster(&self) -> Result<&dyn ClusterReader<Fresh>, StepError> {
-        Err(StepError::fail(NO_RESTORE))
+        Err(StepError::fail(NOT_A_RESTORE_STEP))
     }
 }
 

@@ -50,7 +50,9 @@ impl Saved {
             let documents = serde_json::from_str(text)
                 .map(|document| vec![document])
                 .or_else(|_| serde_saphyr::from_multiple(text))
-                .map_err(|error| anyhow!("the objects are not valid YAML{}", at_line(&error)))?;
+                .map_err(|error| {
+                    anyhow!("the objects are not valid YAML{}", line_suffix(&error))
+                })?;
             all.extend(items(documents));
         }
         Self::of((!texts.is_empty()).then_some(&all), bundle, cluster)
@@ -67,18 +69,10 @@ impl Saved {
         let mut secrets: Vec<Secret> = of_kind(all, "Secret")?;
         secrets.iter_mut().for_each(merge_string_data);
         let secret = |name: &str| secrets.iter().find(|secret| secret.name_any() == name);
-        let mut clusters: Vec<TalosCluster> = of_kind(all, "TalosCluster")?;
-        let names: Vec<_> = clusters.iter().map(TalosCluster::name_any).collect();
-        clusters.retain(|candidate| cluster.is_none_or(|name| candidate.name_any() == name));
-        let cluster = match (clusters.pop(), clusters.is_empty()) {
-            (None, _) if objects.is_none() => None,
-            (Some(cluster), true) => Some(cluster),
-            _ if names.is_empty() => bail!("the objects have no TalosCluster"),
-            (None, _) => bail!(
-                "the objects belong to another cluster: {}",
-                names.join(", ")
-            ),
-            _ => bail!("choose a cluster with --cluster: {}", names.join(", ")),
+        let cluster = if objects.is_some() {
+            Some(select_cluster(all, cluster)?)
+        } else {
+            None
         };
         let stored = cluster
             .as_ref()
@@ -121,7 +115,8 @@ impl Saved {
         });
         let unusable = "the secrets bundle cannot be used";
         Ok(Self {
-            bundle: SecretsBundle::parse(&trusting(&bundle, older.as_deref())).context(unusable)?,
+            bundle: SecretsBundle::parse(&with_trust_in_older(&bundle, older.as_deref()))
+                .context(unusable)?,
             text: bundle.as_bytes().to_vec(),
             secrets: Secrets::parse(&bundle).context(unusable)?,
             objects: objects.transpose()?,
@@ -135,7 +130,7 @@ impl Saved {
     }
 
     /// Replaces the CAs that `cas` names with those of the older bundle.
-    pub(super) fn keep_older(&mut self, cas: &[String]) -> Result<()> {
+    pub(super) fn use_older_cas(&mut self, cas: &[String]) -> Result<()> {
         if cas.is_empty() {
             return Ok(());
         }
@@ -152,15 +147,15 @@ impl Saved {
                 .to_vec();
         }
         let text = std::str::from_utf8(&self.text)?;
-        self.bundle = SecretsBundle::parse(&trusting(text, Some(older)))?;
+        self.bundle = SecretsBundle::parse(&with_trust_in_older(text, Some(older)))?;
         self.secrets = Secrets::parse(text)?;
         Ok(())
     }
 
     /// Adds the encryption provider `identity` to the secrets for new control planes, so that they
-    /// can read unencrypted objects. This is skipped only if the snapshot's record shows that the
-    /// cluster did not have this provider.
-    pub(super) fn prepare_for(&mut self, snapshot: Option<&RecordedKeys>) {
+    /// can read unencrypted objects. This is skipped only if the keys that were recorded with the
+    /// snapshot show that the cluster did not have this provider.
+    pub(super) fn allow_unencrypted_objects(&mut self, snapshot: Option<&RecordedKeys>) {
         if snapshot.is_none_or(|recorded| recorded.identity) {
             self.secrets = self.secrets.with_identity();
         }
@@ -169,6 +164,24 @@ impl Saved {
     /// Returns the facts by which a snapshot is verified to belong to this cluster.
     pub fn owner(&self) -> Result<Owner> {
         owner(&self.bundle, &self.secrets)
+    }
+}
+
+/// Returns the TalosCluster with the `wanted` name, or the only one if no name is given.
+fn select_cluster(objects: &[Value], wanted: Option<&str>) -> Result<TalosCluster> {
+    let mut clusters: Vec<TalosCluster> = of_kind(objects, "TalosCluster")?;
+    if clusters.is_empty() {
+        bail!("the objects have no TalosCluster");
+    }
+    let names: Vec<_> = clusters.iter().map(TalosCluster::name_any).collect();
+    clusters.retain(|candidate| wanted.is_none_or(|name| candidate.name_any() == name));
+    match clusters.pop() {
+        Some(cluster) if clusters.is_empty() => Ok(cluster),
+        Some(_) => bail!("choose a cluster with --cluster: {}", names.join(", ")),
+        None => bail!(
+            "the objects belong to another cluster: {}",
+            names.join(", ")
+        ),
     }
 }
 
@@ -192,7 +205,7 @@ fn stored_bundle(cluster: &TalosCluster, secrets: &[Secret]) -> Result<Option<Ve
 
 /// Returns `bundle` with added trust in the CAs of the `older` bundle. Machines may still use the
 /// older CAs if a rotation is unfinished, and the snapshot contains the older Kubernetes CA.
-fn trusting(bundle: &str, older: Option<&[u8]>) -> Vec<u8> {
+fn with_trust_in_older(bundle: &str, older: Option<&[u8]>) -> Vec<u8> {
     ClusterCa::ALL
         .into_iter()
         .fold(bundle.as_bytes().to_vec(), |text, ca| {
@@ -206,7 +219,7 @@ fn trusting(bundle: &str, older: Option<&[u8]>) -> Vec<u8> {
 }
 
 /// Returns " at line N" for a message, or nothing if the error has no location.
-fn at_line(error: &serde_saphyr::Error) -> String {
+fn line_suffix(error: &serde_saphyr::Error) -> String {
     error
         .location()
         .map(|location| format!(" at line {}", location.line()))

@@ -17,7 +17,7 @@ use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
 /// Maximum size of the file with the cluster's objects that is stored with a snapshot, in bytes.
-const OBJECTS_MAX: u64 = 64 << 20;
+const OBJECTS_BYTES_MAX: u64 = 64 << 20;
 
 /// A folder in a bucket, written as `https://HOST/BUCKET/PREFIX`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,17 +34,17 @@ impl FromStr for Url {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let wrong = || {
+        let format_error = || {
             "must be the endpoint, the bucket and a prefix, such as https://s3.eu-central-1.amazonaws.com/backups/prod".to_owned()
         };
         let (scheme, rest) = text
             .trim()
             .split_once("://")
             .filter(|(scheme, _)| ["https", "http"].contains(scheme))
-            .ok_or_else(wrong)?;
+            .ok_or_else(format_error)?;
         let (host, path) = rest.split_once('/').unwrap_or((rest, ""));
         if text.contains(['@', '?', '#']) {
-            return Err(wrong());
+            return Err(format_error());
         }
         if let Some((bucket, service)) = bucket_in_host(host) {
             return Err(format!(
@@ -53,7 +53,7 @@ impl FromStr for Url {
         }
         let (bucket, prefix) = path.split_once('/').unwrap_or((path, ""));
         if host.is_empty() || bucket.is_empty() {
-            return Err(wrong());
+            return Err(format_error());
         }
         Ok(Self {
             endpoint: format!("{scheme}://{host}"),
@@ -67,7 +67,7 @@ impl FromStr for Url {
 /// hosts of known providers are split, because a private service may have a name such as
 /// `minio.s3.example.com`.
 fn bucket_in_host(host: &str) -> Option<(&str, &str)> {
-    const SERVICES: [&str; 4] = [
+    const PROVIDER_DOMAINS: [&str; 4] = [
         ".amazonaws.com",
         ".backblazeb2.com",
         ".scw.cloud",
@@ -75,9 +75,11 @@ fn bucket_in_host(host: &str) -> Option<(&str, &str)> {
     ];
     // Skip the VPC endpoints of Amazon S3. Their host names begin with the literal word "bucket",
     // which is not the name of a bucket.
-    let is_known =
-        SERVICES.iter().any(|service| host.ends_with(service)) && !host.contains(".vpce.");
-    if !is_known {
+    let is_known_provider = PROVIDER_DOMAINS
+        .iter()
+        .any(|service| host.ends_with(service))
+        && !host.contains(".vpce.");
+    if !is_known_provider {
         return None;
     }
     let dot = host.rfind(".s3.").max(host.rfind(".s3-"))?;
@@ -213,7 +215,7 @@ impl Source {
         bail!("{} has no snapshot{hint}", self.store.place())
     }
 
-    /// Whether the store has a snapshot and its record.
+    /// Whether the store has a snapshot, and the file with its metadata.
     pub(super) async fn has(&self, snapshot: &str) -> Result<bool> {
         Ok(self.store.has(snapshot).await?)
     }
@@ -243,7 +245,7 @@ impl Source {
 pub(super) async fn stored_objects(snapshot: &Packed) -> Result<Option<Vec<u8>>> {
     Ok(snapshot
         .store
-        .read(&objects_of(&snapshot.name), OBJECTS_MAX)
+        .read(&objects_of(&snapshot.name), OBJECTS_BYTES_MAX)
         .await?)
 }
 
@@ -257,7 +259,7 @@ impl Saved {
         let read = snapshot
             .identities
             .open(&stored[..])
-            .and_then(|plain| Ok(plain.take(OBJECTS_MAX).read_to_string(&mut text)?));
+            .and_then(|plain| Ok(plain.take(OBJECTS_BYTES_MAX).read_to_string(&mut text)?));
         read.with_context(|| format!("the objects of snapshot {} cannot be used", snapshot.name))?;
         Ok(Some(text))
     }

@@ -2,11 +2,11 @@
 //! nothing is stored.
 
 use super::Saved;
-use super::newcomer::{self, Succession, retargeted};
-use super::newer_cas::{self, REMEDY};
+use super::newcomer::{self, Succession, with_new_targets};
+use super::newer_cas::{self, ROTATED_CA_ADVICE};
 use super::request::Request;
 use crate::access::{Maintenance, Probe, add_to_restore, credential, machine_identity};
-use crate::actions::cluster::init::{Candidate, patiently};
+use crate::actions::cluster::init::{Candidate, probe_with_retries};
 use crate::actions::config::ClusterObjects;
 use crate::runtime::clock;
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
@@ -60,7 +60,7 @@ fn address_of(machine: &TalosMachine) -> Option<NodeAddress> {
 }
 
 /// Connects to a machine with the cluster's credentials, and reads its identity and role.
-async fn member(dialer: &Dialer, saved: &Saved, address: NodeAddress) -> Result<Member> {
+async fn read_member(dialer: &Dialer, saved: &Saved, address: NodeAddress) -> Result<Member> {
     let connection = dialer
         .connect(address.ip(), &credential(&saved.bundle)?)
         .await?;
@@ -84,16 +84,20 @@ async fn member(dialer: &Dialer, saved: &Saved, address: NodeAddress) -> Result<
 
 /// Finds out what runs at the address of a control plane. Fails unless it is a control plane of
 /// this cluster or a machine in maintenance mode.
-async fn find(dialer: &Dialer, saved: &Saved, address: NodeAddress) -> Result<Found> {
-    match member(dialer, saved, address).await {
+async fn identify_control_plane(
+    dialer: &Dialer,
+    saved: &Saved,
+    address: NodeAddress,
+) -> Result<Found> {
+    match read_member(dialer, saved, address).await {
         Ok(member) if member.role == MachineRole::Worker => {
             bail!("{address} is a worker; list only control planes")
         }
         Ok(member) => Ok(Found::Member(member)),
-        Err(error) => match patiently(dialer, address).await {
+        Err(error) => match probe_with_retries(dialer, address).await {
             Probe::Maintenance(seen) => Ok(Found::New(seen)),
             Probe::Configured => Err(error.context(format!(
-                "{address} does not accept the secrets of this cluster. {REMEDY}"
+                "{address} does not accept the secrets of this cluster. {ROTATED_CA_ADVICE}"
             ))),
             _ => bail!(
                 "control plane {address} does not respond. List the ones that remain, or new machines, in --control-planes"
@@ -107,41 +111,46 @@ pub(super) async fn survey(
     dialer: &Dialer,
     saved: &Saved,
     request: &Request,
-    keys: Option<&RecordedKeys>,
+    snapshot_keys: Option<&RecordedKeys>,
 ) -> Result<Survey> {
     let known = saved
         .objects
         .iter()
         .flat_map(|objects| &objects.machines)
         .cloned();
-    let (mut old, mut workers): (Vec<_>, Vec<_>) = known.partition(TalosMachine::is_control_plane);
-    old.sort_by_key(|machine| machine.spec.hostname.clone());
+    // A saved control plane leaves this list once it is found running or gets a successor.
+    let (mut unmatched_control_planes, mut workers): (Vec<_>, Vec<_>) =
+        known.partition(TalosMachine::is_control_plane);
+    unmatched_control_planes.sort_by_key(|machine| machine.spec.hostname.clone());
     let mut listed = request.control_planes.clone();
     if listed.is_empty() {
-        listed.extend(old.iter().filter_map(address_of));
+        listed.extend(unmatched_control_planes.iter().filter_map(address_of));
     }
     ensure!(
         !listed.is_empty(),
         "no objects say where the control planes are; add --control-planes ADDRESS,..."
     );
-    let others: Vec<_> = old.iter().filter_map(address_of).collect();
+    let other_addresses: Vec<_> = unmatched_control_planes
+        .iter()
+        .filter_map(address_of)
+        .collect();
     let mut members = Vec::new();
     let mut new = Vec::new();
     let reads = listed
         .iter()
-        .map(|address| Box::pin(find(dialer, saved, *address)));
+        .map(|address| Box::pin(identify_control_plane(dialer, saved, *address)));
     for (address, found) in listed.iter().zip(join_all(reads).await) {
         match found? {
             Found::Member(member) => members.push((*address, member)),
             Found::New(seen) => new.push((*address, seen)),
         }
     }
-    check_none_left_out(dialer, saved, (&listed, &members), others).await?;
-    let witnesses = workers
+    check_none_left_out(dialer, saved, (&listed, &members), other_addresses).await?;
+    let worker_addresses = workers
         .iter()
         .filter_map(address_of)
         .chain(request.workers.iter().copied());
-    let unchecked = check_cas(dialer, saved, &members, witnesses.collect()).await?;
+    let unchecked = check_cas(dialer, saved, &members, worker_addresses.collect()).await?;
 
     let cluster = match (&saved.objects, members.first()) {
         (Some(objects), _) => objects.cluster.clone(),
@@ -153,10 +162,10 @@ pub(super) async fn survey(
     let mut machines = Vec::new();
     let mut wipe = Wipe::of_restore([]);
     for (address, member) in &members {
-        let known = old
+        let known = unmatched_control_planes
             .iter()
             .position(|machine| is_same(machine, &member.identity))
-            .map(|index| old.remove(index));
+            .map(|index| unmatched_control_planes.remove(index));
         let mut machine = machine_at(known, &cluster, *address, member)?;
         set_status_from_configuration(
             &mut machine,
@@ -169,11 +178,16 @@ pub(super) async fn survey(
         machines.push(machine);
     }
     ensure!(
-        !keys.is_some_and(|keys| keys.are_missing_on(machines.iter())),
+        !snapshot_keys.is_some_and(|snapshot_keys| snapshot_keys.are_missing_on(machines.iter())),
         KEYS_NOT_RUNNING
     );
     let newcomers = match &saved.objects {
-        Some(objects) => newcomer::plan((objects, &saved.secrets), &mut old, &new, request)?,
+        Some(objects) => newcomer::plan(
+            (objects, &saved.secrets),
+            &mut unmatched_control_planes,
+            &new,
+            request,
+        )?,
         None => Vec::new(),
     };
     machines.extend(
@@ -186,26 +200,16 @@ pub(super) async fn survey(
             .iter()
             .map(|(succession, _)| succession.clone())
             .collect();
-        let planned = retargeted(objects, &successions);
+        let planned = with_new_targets(objects, &successions);
         let (remaining, added) = machines.split_at_mut(members.len());
         for machine in added {
             let (rendered, _) = planned.objects(machine).first(&saved.secrets)?;
-            check_keys(&Config::parse(rendered.text())?, remaining, keys)?;
+            check_keys(&Config::parse(rendered.text())?, remaining, snapshot_keys)?;
             set_status_from_configuration(machine, Some(rendered.text()));
         }
         check_endpoint(objects, &machines)?;
     }
-    for address in &request.workers {
-        let member = member(dialer, saved, *address)
-            .await
-            .with_context(|| format!("worker {address}"))?;
-        ensure!(
-            member.role == MachineRole::Worker,
-            "{address} is a control plane; list it in --control-planes"
-        );
-        workers.retain(|worker| !is_same(worker, &member.identity));
-        workers.push(machine_at(None, &cluster, *address, &member)?);
-    }
+    add_requested_workers(dialer, saved, request, &cluster, &mut workers).await?;
     machines.append(&mut workers);
     check_unique_names(&machines)?;
     Ok(Survey {
@@ -214,8 +218,34 @@ pub(super) async fn survey(
         newcomers,
         wipe,
         unchecked,
-        gone: old.iter().map(TalosMachine::name_any).collect(),
+        gone: unmatched_control_planes
+            .iter()
+            .map(TalosMachine::name_any)
+            .collect(),
     })
+}
+
+/// Reads the workers whose addresses the user has given, and adds them to `workers`. Each replaces
+/// the saved object of the same machine.
+async fn add_requested_workers(
+    dialer: &Dialer,
+    saved: &Saved,
+    request: &Request,
+    cluster: &TalosCluster,
+    workers: &mut Vec<TalosMachine>,
+) -> Result<()> {
+    for address in &request.workers {
+        let member = read_member(dialer, saved, *address)
+            .await
+            .with_context(|| format!("worker {address}"))?;
+        ensure!(
+            member.role == MachineRole::Worker,
+            "{address} is a control plane; list it in --control-planes"
+        );
+        workers.retain(|worker| !is_same(worker, &member.identity));
+        workers.push(machine_at(None, cluster, *address, &member)?);
+    }
+    Ok(())
 }
 
 /// Fails if two machines have the same name.
@@ -242,7 +272,7 @@ async fn check_cas(
 ) -> Result<Vec<String>> {
     let mut unchecked = Vec::new();
     for (address, member) in members {
-        unchecked.extend(check_ca(saved, *address, member).await?);
+        unchecked.extend(check_member_ca(saved, *address, member).await?);
     }
     if !members.is_empty() {
         return Ok(unchecked);
@@ -250,19 +280,22 @@ async fn check_cas(
     let read = join_all(
         workers
             .iter()
-            .map(|address| Box::pin(member(dialer, saved, *address))),
+            .map(|address| Box::pin(read_member(dialer, saved, *address))),
     )
     .await;
     let mut read = workers.iter().zip(read);
     if let Some((address, worker)) =
         read.find_map(|(address, result)| Some((address, result.ok()?)))
     {
-        return check_ca(saved, *address, &worker).await.map(Vec::from_iter);
+        return check_member_ca(saved, *address, &worker)
+            .await
+            .map(Vec::from_iter);
     }
+    // No worker accepts the credential. If one is configured nevertheless, it has other CAs.
     let probes = join_all(
         workers
             .iter()
-            .map(|address| Box::pin(patiently(dialer, *address))),
+            .map(|address| Box::pin(probe_with_retries(dialer, *address))),
     )
     .await;
     match workers
@@ -271,25 +304,29 @@ async fn check_cas(
         .find(|(_, probe)| matches!(probe, Probe::Configured))
     {
         Some((address, _)) => bail!(
-            "worker {address} does not accept the secrets of this cluster. {REMEDY}. If it has left the cluster, switch it off"
+            "worker {address} does not accept the secrets of this cluster. {ROTATED_CA_ADVICE}. If it has left the cluster, switch it off"
         ),
         None => Ok(unchecked),
     }
 }
 
-async fn check_ca(saved: &Saved, address: NodeAddress, member: &Member) -> Result<Option<String>> {
+async fn check_member_ca(
+    saved: &Saved,
+    address: NodeAddress,
+    member: &Member,
+) -> Result<Option<String>> {
     let config = member.connection.configuration().await?;
-    newer_cas::check(&saved.bundle, address, config.as_deref(), clock::now())
+    newer_cas::check_kubernetes_ca(&saved.bundle, address, config.as_deref(), clock::now())
 }
 
 /// Fails if a control plane of the cluster still runs but is not `listed`, because it would keep
-/// the old etcd. The check tries the addresses in `others`, and the control planes that the
-/// `members` have discovered.
+/// the old etcd. The check tries `other_addresses`, and the control planes that the `members` have
+/// discovered.
 async fn check_none_left_out(
     dialer: &Dialer,
     saved: &Saved,
     (listed, members): (&[NodeAddress], &[(NodeAddress, Member)]),
-    mut others: Vec<NodeAddress>,
+    mut other_addresses: Vec<NodeAddress>,
 ) -> Result<()> {
     for (_, member) in members {
         let discovered = member
@@ -298,20 +335,20 @@ async fn check_none_left_out(
             .await
             .unwrap_or_default()
             .into_iter();
-        others.extend(
+        other_addresses.extend(
             discovered
                 .filter(|peer| peer.control_plane)
                 .flat_map(|peer| peer.addresses)
                 .map(NodeAddress::from),
         );
     }
-    others.retain(|address| !listed.contains(address));
-    others.sort_unstable();
-    others.dedup();
-    let reads = others
+    other_addresses.retain(|address| !listed.contains(address));
+    other_addresses.sort_unstable();
+    other_addresses.dedup();
+    let reads = other_addresses
         .iter()
-        .map(|address| Box::pin(member(dialer, saved, *address)));
-    for (address, other) in others.iter().zip(join_all(reads).await) {
+        .map(|address| Box::pin(read_member(dialer, saved, *address)));
+    for (address, other) in other_addresses.iter().zip(join_all(reads).await) {
         let is_left_out = |found: Member| {
             found.role == MachineRole::ControlPlane
                 && members
@@ -345,9 +382,13 @@ fn check_endpoint(objects: &ClusterObjects, control_planes: &[TalosMachine]) -> 
 
 /// Fails if the configuration of a new control plane lacks the snapshot's token issuers, or the
 /// encryption keys or issuers of the `remaining` control planes [keys-never-change].
-fn check_keys(new: &Config, remaining: &[TalosMachine], keys: Option<&RecordedKeys>) -> Result<()> {
+fn check_keys(
+    new: &Config,
+    remaining: &[TalosMachine],
+    snapshot_keys: Option<&RecordedKeys>,
+) -> Result<()> {
     ensure!(
-        !keys.is_some_and(|keys| keys.loses_issuers(new)),
+        !snapshot_keys.is_some_and(|snapshot_keys| snapshot_keys.loses_issuers(new)),
         "the secrets bundle lacks the token issuers of this snapshot. Add --bundle with a complete one ({COMPLETE_BUNDLE})"
     );
     for machine in remaining {
