@@ -24,16 +24,16 @@ pub async fn find_cluster(
         return found.with_context(|| not_found("TalosCluster", name, namespace));
     }
     let everything = ListParams::default();
-    let mut all = bounded("reading the clusters", clusters.list(&everything))
+    let mut existing = bounded("reading the clusters", clusters.list(&everything))
         .await?
         .items;
-    let names: Vec<_> = all.iter().map(ResourceExt::name_any).collect();
+    let names: Vec<_> = existing.iter().map(ResourceExt::name_any).collect();
     ensure!(
         names.len() < 2,
         "choose a cluster with --cluster: {}",
         listed(&names)
     );
-    all.pop().with_context(|| {
+    existing.pop().with_context(|| {
         format!("there is no TalosCluster in namespace {namespace}; create one first")
     })
 }

@@ -1,7 +1,7 @@
 //! Creates an object and its Secret in a way that the user can interrupt.
 //!
-//! Both names are random and chosen before the request is sent. So even if no response arrives, the
-//! objects can still be looked up, deleted or reported.
+//! The names of the object and of the Secret are random, and are chosen before the request is sent.
+//! Even if no response arrives, both can therefore be looked up, deleted or reported.
 
 use crate::actions::api::error::ActionError;
 use crate::actions::api::object::{self, Namespaced};
@@ -9,7 +9,8 @@ use crate::actions::api::stored_secret::{Deletion, StoredSecret};
 use k8s_openapi::api::core::v1::Secret;
 use kube::Client;
 
-/// The caller of a workflow, which may stop at any time, for example because of a signal.
+/// The command or web request on whose behalf objects are created. It may be told to stop at any
+/// time, for example by Ctrl-C.
 pub trait Caller {
     /// Whether the caller has stopped.
     fn is_stopped(&self) -> bool;
@@ -17,9 +18,9 @@ pub trait Caller {
     /// Waits for a read. Fails with [`ActionError::Unanswered`] if the caller stops first.
     fn unless_stopped<T>(&mut self, request: impl Answer<T>) -> impl Answer<T>;
 
-    /// Waits for a write. A caller that stops should still wait briefly for the response, because
-    /// the API server may carry out the write anyway.
-    fn answer<T>(&mut self, request: impl Answer<T>) -> impl Answer<T>;
+    /// Waits for a write, or for the read that checks its result. A caller that stops should still
+    /// wait briefly for the response, because the API server may carry out the write anyway.
+    fn await_response<T>(&mut self, request: impl Answer<T>) -> impl Answer<T>;
 }
 
 /// A future that yields the response of the API server.
@@ -80,7 +81,7 @@ pub async fn store(
     caller: &mut impl Caller,
 ) -> Result<StoredSecret, Box<NotCreated>> {
     let mut stored = StoredSecret::planned(client, secret, content);
-    let error = match caller.answer(stored.create(secret)).await {
+    let error = match caller.await_response(stored.create(secret)).await {
         Ok(()) if !caller.is_stopped() => return Ok(stored),
         Ok(()) => ActionError::Unanswered,
         Err(error) if error.is_not_created() => return Err(error.into()),
@@ -101,12 +102,15 @@ pub async fn create<K: Namespaced>(
     is_own: impl FnOnce(&K) -> bool,
     caller: &mut impl Caller,
 ) -> Result<K, Box<NotCreated>> {
-    let error = match caller.answer(object::create(client, wanted, false)).await {
+    let error = match caller
+        .await_response(object::create(client, wanted, false))
+        .await
+    {
         Ok(created) => return Ok(created),
         Err(error) if error.is_not_created() => return Err(error.into()),
         Err(error) => error,
     };
-    let fate = match caller.answer(object::find(client, wanted)).await {
+    let fate = match caller.await_response(object::find(client, wanted)).await {
         Ok(Some(found)) if is_own(&found) => return Ok(found),
         Ok(Some(_)) => Fate::Refused,
         // The API server itself failed and stored nothing: the object will not appear later.
@@ -118,6 +122,6 @@ pub async fn create<K: Namespaced>(
 
 /// Deletes a Secret that is no longer needed.
 pub async fn discard(secret: StoredSecret, caller: &mut impl Caller) -> Cleanup {
-    let deletion = caller.answer(secret.delete()).await;
+    let deletion = caller.await_response(secret.delete()).await;
     Cleanup(secret, deletion)
 }

@@ -8,7 +8,7 @@ use ichor_crds::{TalosCluster, TalosMachine, TalosOperation};
 use kube::api::{DynamicObject, ListParams};
 use kube::{Client, ResourceExt as _};
 
-/// Reads the machines of a cluster, as far as this version can decode them.
+/// Reads the machines of a cluster. A machine that this version of Ichor cannot decode is left out.
 pub async fn machines_of(
     client: &Client,
     namespace: &str,
@@ -51,7 +51,7 @@ pub async fn find_new_machine(
     cluster: Option<&str>,
     name: &str,
 ) -> Result<TalosMachine, ActionError> {
-    match machine_named(client, namespace, cluster, name).await? {
+    match search_machine_by_any_name(client, namespace, cluster, name).await? {
         Some(found) => Ok(found.try_parse()?),
         None => find_machine(client, namespace, None, name).await,
     }
@@ -64,11 +64,11 @@ pub async fn stored_machine(
     cluster: Option<&str>,
     name: &str,
 ) -> Result<DynamicObject, ActionError> {
-    if let Some(found) = machine_named(client, namespace, cluster, name).await? {
+    if let Some(found) = search_machine_by_any_name(client, namespace, cluster, name).await? {
         return Ok(found);
     }
-    let within = cluster.map_or(String::new(), |name| format!("cluster {name} of "));
-    let missing = format!("TalosMachine {name} not found in {within}namespace {namespace}");
+    let cluster_phrase = cluster.map_or(String::new(), |name| format!("cluster {name} of "));
+    let missing = format!("TalosMachine {name} not found in {cluster_phrase}namespace {namespace}");
     if find::<TalosCluster>(client, namespace, name).await.is_ok() {
         let list = ichor_command(&format!("machine list --cluster {name}"), namespace);
         return Err(ActionError::Unresolved(format!(
@@ -87,13 +87,13 @@ pub async fn stored_machine(
 
 /// Searches the fields that name a machine, in the order that [`find_machine`] describes. Fails if
 /// several machines match in the same field.
-async fn machine_named(
+async fn search_machine_by_any_name(
     client: &Client,
     namespace: &str,
     cluster: Option<&str>,
     name: &str,
 ) -> Result<Option<DynamicObject>, ActionError> {
-    let in_cluster = cluster.map_or(String::new(), |name| {
+    let cluster_selector = cluster.map_or(String::new(), |name| {
         format!(",spec.clusterRef.name={name}")
     });
     for field in [
@@ -103,7 +103,7 @@ async fn machine_named(
         "status.observedEndpoint",
         "spec.endpoint",
     ] {
-        let selector = ListParams::default().fields(&format!("{field}={name}{in_cluster}"));
+        let selector = ListParams::default().fields(&format!("{field}={name}{cluster_selector}"));
         let mut found = object::list::<TalosMachine>(client, namespace, &selector).await?;
         if found.len() > 1 {
             let text = format!("{name} is ambiguous; {}", describe_choices(&found));

@@ -14,9 +14,9 @@ use std::time::Duration;
 use tokio::time::{Interval, MissedTickBehavior};
 
 /// Interval of the reads that back up the watch.
-const READ_EVERY: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// Number of consecutive failed reads after which the user is informed.
-const REPORTED_FAILURES: u32 = 2;
+const FAILURES_BEFORE_REPORT: u32 = 2;
 /// Number of consecutive refused reads that are tolerated after an outage. An API server that has
 /// just started does not know its users and roles yet, so it refuses valid requests.
 const REFUSALS_AFTER_OUTAGE: u32 = 24;
@@ -37,9 +37,9 @@ pub struct Follower<K> {
     name: String,
     uid: Option<String>,
     /// The newest `resourceVersion` seen so far.
-    version: Option<u128>,
+    newest_version: Option<u128>,
     watch: Fuse<BoxStream<'static, Result<Option<K>, watcher::Error>>>,
-    reads: Interval,
+    poll_timer: Interval,
     /// Number of failed reads since the last successful read.
     failures: u32,
     /// Number of consecutive reads that failed with an error that is not transient.
@@ -53,15 +53,15 @@ impl<K: Namespaced + Send + 'static> Follower<K> {
         let objects = siblings(client, object);
         let name = metadata.name.clone().unwrap_or_default();
         let watch = watcher::watch_object(objects.clone(), &name).default_backoff();
-        let mut reads = tokio::time::interval(READ_EVERY);
-        reads.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut poll_timer = tokio::time::interval(POLL_INTERVAL);
+        poll_timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
         Self {
             objects,
             name,
             uid: metadata.uid.clone(),
-            version: version(object),
+            newest_version: resource_version(object),
             watch: watch.boxed().fuse(),
-            reads,
+            poll_timer,
             failures: 0,
             refusals: 0,
         }
@@ -72,13 +72,13 @@ impl<K: Namespaced + Send + 'static> Follower<K> {
     /// Dropping the future loses no update, because the next call reads the object again.
     pub async fn next(&mut self) -> Result<Update<K>, ActionError> {
         loop {
-            let seen = tokio::select! {
+            let watched = tokio::select! {
                 // If the watch has ended, only the reads continue.
-                Some(seen) = self.watch.next() => seen,
+                Some(watched) = self.watch.next() => watched,
                 // `Ok(None)` leads to the read below.
-                _ = self.reads.tick() => Ok(None),
+                _ = self.poll_timer.tick() => Ok(None),
             };
-            let object = match seen {
+            let object = match watched {
                 Ok(Some(object)) => Box::new(object),
                 // A read is due, or the watch has failed or reports no object. Only a read shows
                 // whether the object was really deleted.
@@ -92,7 +92,7 @@ impl<K: Namespaced + Send + 'static> Follower<K> {
             if object.meta().uid != self.uid {
                 return Ok(Update::Deleted);
             }
-            if self.note(&object) {
+            if self.mark_seen(&object) {
                 return Ok(Update::Changed(object));
             }
         }
@@ -100,13 +100,13 @@ impl<K: Namespaced + Send + 'static> Follower<K> {
 
     /// Records the version of an object, so that [`Self::next`] returns only later versions.
     /// Returns whether the object is newer than every version seen so far.
-    pub fn note(&mut self, object: &K) -> bool {
-        let version = version(object);
-        let newer = version.is_none() || version > self.version;
-        if newer {
-            self.version = version;
+    pub fn mark_seen(&mut self, object: &K) -> bool {
+        let version = resource_version(object);
+        let is_newer = version.is_none() || version > self.newest_version;
+        if is_newer {
+            self.newest_version = version;
         }
-        newer
+        is_newer
     }
 
     /// Counts a refusal, and returns whether to keep reading after this error. A transient error is
@@ -138,12 +138,12 @@ impl<K: Namespaced + Send + 'static> Follower<K> {
             return Err(error);
         }
         self.failures += 1;
-        Ok((self.failures == REPORTED_FAILURES).then_some(Update::Unreachable(error)))
+        Ok((self.failures == FAILURES_BEFORE_REPORT).then_some(Update::Unreachable(error)))
     }
 }
 
 /// Returns the `resourceVersion` as a number, which clients may compare since Kubernetes 1.35. The
 /// follower needs the order, because a read may be newer than the next event of the watch.
-fn version<K: Namespaced>(object: &K) -> Option<u128> {
+fn resource_version<K: Namespaced>(object: &K) -> Option<u128> {
     object.meta().resource_version.as_deref()?.parse().ok()
 }

@@ -60,7 +60,8 @@ pub fn metadata(meta: &ObjectMeta, prevent_pruning: bool) -> Value {
     let mut metadata = json!({"name": meta.name, "namespace": meta.namespace});
     let mut labels = meta.labels.clone().unwrap_or_default();
     labels.retain(|key, _| is_written_by_user(key));
-    // Only two of Ichor's annotations are settings. The others are requests and records.
+    // Only two of Ichor's annotations are settings. The others request a single action or say what
+    // has happened, so they do not belong in Git.
     let is_setting =
         |key: &str| !key.starts_with(GROUP) || [ALLOW_UNKNOWN, EXTERNAL_BACKUP].contains(&key);
     let mut annotations = meta.annotations.clone().unwrap_or_default();
@@ -78,19 +79,20 @@ pub fn metadata(meta: &ObjectMeta, prevent_pruning: bool) -> Value {
 
 /// Sets the annotations that keep Flux and Argo CD from deleting an object.
 fn disable_pruning(annotations: &mut BTreeMap<String, String>) {
-    for (key, wanted) in TOOLS.iter().map(|tool| tool.keep) {
-        // Argo CD's annotation is a list of options. Keep the options that `wanted` does not set.
-        let is_unrelated = |option: &&str| {
+    for (key, keep_options) in TOOLS.iter().map(|tool| tool.keep) {
+        // Argo CD's annotation is a list of options. Preserve those that `keep_options` does not
+        // set.
+        let is_other_option = |option: &&str| {
             option
                 .split_once('=')
-                .is_some_and(|(name, _)| !wanted.contains(name.trim()))
+                .is_some_and(|(name, _)| !keep_options.contains(name.trim()))
         };
         let options: Vec<&str> = annotations
             .get(key)
             .into_iter()
             .flat_map(|list| list.split(','))
-            .filter(is_unrelated)
-            .chain([wanted])
+            .filter(is_other_option)
+            .chain([keep_options])
             .collect();
         let value = options.join(",");
         annotations.insert(key.to_owned(), value);

@@ -61,12 +61,12 @@ pub fn explain_forbidden(message: &str) -> Option<String> {
 fn ask_for_role(verb: &str, resource: &str) -> Option<String> {
     Some(format!(
         "Ask an administrator for the role {}",
-        role(verb, resource)?
+        role_granting(verb, resource)?
     ))
 }
 
 /// Returns the role that usually grants a permission, or `None` if none of Ichor's roles grants it.
-fn role(verb: &str, resource: &str) -> Option<&'static str> {
+fn role_granting(verb: &str, resource: &str) -> Option<&'static str> {
     Some(match (verb, resource) {
         (_, "secrets") | ("wipe", "talosmachines") => "ichor-admin",
         _ if !resource.starts_with("talos") && resource != "machinereclaims" => return None,
@@ -107,7 +107,7 @@ mod tests {
             ] {
                 if roles.iter().any(|candidate| has(candidate, verb, resource)) {
                     let mut named = roles.iter().filter(|candidate| {
-                        candidate.metadata.name.as_deref() == role(verb, resource)
+                        candidate.metadata.name.as_deref() == role_granting(verb, resource)
                     });
                     assert!(
                         named.any(|candidate| has(candidate, verb, resource)),

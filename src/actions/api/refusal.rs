@@ -5,7 +5,7 @@ use crate::actions::text::words;
 
 /// The error types that the API server puts between the path of a field and the reason. They are
 /// left out, because the reason already says what is wrong.
-const CAUSES: [&str; 8] = [
+const ERROR_TYPES: [&str; 8] = [
     ": Invalid value: ",
     ": Required value: ",
     ": Duplicate value: ",
@@ -20,32 +20,32 @@ const CAUSES: [&str; 8] = [
 ///
 /// For example, `spec.talosUpgrade.version: Invalid value: "v2": …` becomes `version "v2": …`.
 pub fn in_plain_words(text: &str) -> String {
-    let first = CAUSES
+    let earliest = ERROR_TYPES
         .iter()
-        .filter_map(|cause| Some((text.find(cause)?, *cause)))
+        .filter_map(|error_type| Some((text.find(error_type)?, *error_type)))
         .min();
-    let Some((at, cause)) = first else {
+    let Some((position, error_type)) = earliest else {
         return text.to_owned();
     };
-    let before = &text[..at];
+    let before = &text[..position];
     // The rest of the text may contain more field errors.
-    let reason = in_plain_words(&text[at + cause.len()..]);
-    // The path is the last word before the cause. A list of errors starts with a bracket.
+    let reason = in_plain_words(&text[position + error_type.len()..]);
+    // The path is the last word before the error type. A list of errors starts with a bracket.
     let word = before.rsplit([' ', '\n']).next().unwrap_or(before);
     let path = word.trim_start_matches('[');
-    let head = &before[..at - path.len()];
+    let before_path = &before[..position - path.len()];
     let field = match path.strip_prefix("spec.") {
         Some(path) => field_in_words(path),
-        None if path == "spec" => return format!("{head}{reason}"),
-        None => return format!("{before}{cause}{reason}"),
+        None if path == "spec" => return format!("{before_path}{reason}"),
+        None => return format!("{before}{error_type}{reason}"),
     };
-    let adjective = match cause {
+    let adjective = match error_type {
         ": Duplicate value: " => "duplicate ",
         ": Not found: " => "unknown ",
         _ => "",
     };
     let colon = if reason.starts_with('"') { "" } else { ":" };
-    format!("{head}{adjective}{field}{colon} {reason}")
+    format!("{before_path}{adjective}{field}{colon} {reason}")
 }
 
 /// Returns the last field of a path in words. A field inside a list keeps the name of the list and

@@ -40,7 +40,7 @@ pub async fn create(
     client: &Client,
     cluster: &TalosCluster,
     role: TalosRole,
-    life: Duration,
+    validity: Duration,
     reason: &str,
 ) -> anyhow::Result<TalosAccessRequest> {
     let key = PrivateKey::for_talos()?;
@@ -50,7 +50,7 @@ pub async fn create(
         },
         role,
         reason: reason.to_owned(),
-        duration: format_duration(life),
+        duration: format_duration(validity),
         csr: key.signing_request()?,
         approval: AccessApproval::Pending,
         inspect: None,
@@ -141,7 +141,10 @@ pub fn rows(request: &TalosAccessRequest, warn: bool) -> Vec<Row> {
 
 /// Fails if the decision comes too late. A request that has ended cannot be approved, and an
 /// approved request cannot be denied.
-pub fn check(request: &TalosAccessRequest, approval: AccessApproval) -> anyhow::Result<()> {
+pub fn ensure_decidable(
+    request: &TalosAccessRequest,
+    approval: AccessApproval,
+) -> anyhow::Result<()> {
     let is_approval = approval == AccessApproval::Approved;
     if is_approval && let State::Ended(_, why) = state(request, clock::now()) {
         anyhow::bail!(why);

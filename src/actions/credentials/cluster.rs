@@ -70,7 +70,7 @@ pub async fn kubernetes_ca(
     let mut failures = Vec::new();
     for machine in control_planes {
         match read_current(machine, credential, dialer).await {
-            Ok(config) => return authority(&config),
+            Ok(config) => return extract_kubernetes_ca(&config),
             Err(error) => failures.push(format!("{:#}", anyhow::Error::from(error))),
         }
     }
@@ -82,10 +82,11 @@ pub async fn kubernetes_ca(
 
 /// Extracts the Kubernetes CA from the configuration of a control plane.
 ///
-/// Since contract v1.14, the CA is PEM in a document of its own. Older contracts have it in
-/// `cluster.ca`, as PEM in base64. Only the CA is extracted and not the whole secrets bundle,
-/// because a cluster may lack secrets that a kubeconfig does not need.
-fn authority(config: &Config) -> anyhow::Result<CertificateAuthority> {
+/// In a configuration that was generated for Talos 1.14 or later, the CA is PEM in a document of
+/// its own. Older configurations have it in `cluster.ca`, as PEM in base64. Only the CA is
+/// extracted and not the whole secrets bundle, because a cluster may lack secrets that a kubeconfig
+/// does not need.
+fn extract_kubernetes_ca(config: &Config) -> anyhow::Result<CertificateAuthority> {
     let pair = config.documents().iter().find_map(|document| {
         let value = document.value();
         if document.kind() == "KubeAPIServerCAConfig" {
@@ -127,7 +128,7 @@ mod tests {
             ),
             (worker.to_string(), None),
         ] {
-            let found = authority(&Config::parse(&text).expect("a configuration"));
+            let found = extract_kubernetes_ca(&Config::parse(&text).expect("a configuration"));
             assert_eq!(found.ok().map(|ca| ca.certificate_pem()).as_ref(), want);
         }
     }

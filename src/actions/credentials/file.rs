@@ -34,8 +34,8 @@ pub fn default_talosconfig() -> anyhow::Result<PathBuf> {
 /// Returns the file to which kubectl adds entries, and the other files that it reads.
 pub(super) fn default_kubeconfigs() -> anyhow::Result<(PathBuf, Vec<PathBuf>)> {
     let mut files = api_server::listed_files();
-    let first = files.iter().find(|file| file.exists());
-    let Some(chosen) = first.or(files.last()).cloned() else {
+    let first_existing = files.iter().find(|file| file.exists());
+    let Some(chosen) = first_existing.or(files.last()).cloned() else {
         return Ok((home()?.join(".kube/config"), files));
     };
     files.retain(|file| *file != chosen);
@@ -47,13 +47,13 @@ fn home() -> anyhow::Result<PathBuf> {
 }
 
 /// Edits the YAML document in a file, and creates the file if it is missing. After an error, the
-/// file is unchanged.
+/// file is unchanged. `server` says whether the file is a talosconfig or a kubeconfig.
 pub(super) fn change<T>(
     path: &Path,
     server: &Server,
     edit: impl FnOnce(&mut Value) -> anyhow::Result<T>,
 ) -> anyhow::Result<T> {
-    let changed = || {
+    let lock_and_edit = || {
         let path = follow_links(path)?;
         if let Ok(found) = path.metadata() {
             ensure!(found.is_file(), "it is not a regular file");
@@ -68,7 +68,7 @@ pub(super) fn change<T>(
         write_private(&path, &format(&document)?)?;
         anyhow::Ok(result)
     };
-    changed().with_context(|| format!("the context cannot be added to {}", path.display()))
+    lock_and_edit().with_context(|| format!("the context cannot be added to {}", path.display()))
 }
 
 /// Reads the YAML document in a file. A missing or empty file gives null.
@@ -95,10 +95,10 @@ fn parse(path: &Path, server: &Server) -> anyhow::Result<Value> {
     };
     let parsed = serde_saphyr::from_multiple_with_options(&text, options);
     let mut documents: Vec<Map<String, Value>> = parsed.map_err(|error| {
-        let place = error.location().map(|at| format!(" (line {})", at.line()));
+        let line_hint = error.location().map(|at| format!(" (line {})", at.line()));
         anyhow!(
             "it is not a valid YAML mapping{}",
-            place.unwrap_or_default()
+            line_hint.unwrap_or_default()
         )
     })?;
     ensure!(

@@ -167,7 +167,9 @@ impl ClientConfig {
     ) -> anyhow::Result<(String, bool)> {
         match &self.server {
             Server::Talos(endpoints) => {
-                Ok((talosconfig::add(self, endpoints, document, now)?, true))
+                let context = talosconfig::add(self, endpoints, document, now)?;
+                // In a talosconfig, the new context always becomes the current context.
+                Ok((context, true))
             }
             Server::Kubernetes(url) => kubeconfig::add(self, url, document, others, now),
         }
@@ -186,11 +188,11 @@ impl ClientConfig {
     fn supersedes(&self, field: &Value, now: Timestamp) -> bool {
         let old = Summary::of(&decode(field));
         let new = Summary::of(self.signed.certificate.as_bytes());
-        old.zip(new).is_some_and(|(old, new)| {
-            let is_covered =
-                old.organizations == new.organizations && old.not_after <= new.not_after;
-            old.not_after < now || is_covered
-        })
+        let (Some(old), Some(new)) = (old, new) else {
+            return false;
+        };
+        let is_covered = old.organizations == new.organizations && old.not_after <= new.not_after;
+        old.not_after < now || is_covered
     }
 }
 

@@ -1,5 +1,5 @@
-//! The state folder, in which a command that runs without an API server keeps its records. Each
-//! file is replaced atomically.
+//! The state folder, in which a command that runs without an API server saves its progress, so that
+//! it can continue after an interruption. Each file is replaced atomically.
 
 use crate::actions::credentials::write_private;
 use crate::runtime::file;
@@ -10,7 +10,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 /// An open state folder. It stays locked until this value is dropped, so that two processes cannot
-/// act on the same records [at-most-once].
+/// carry out the same step [at-most-once].
 pub struct StateFolder {
     /// The path of the folder.
     pub path: PathBuf,

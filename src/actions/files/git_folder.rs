@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 /// The name of the file for each kind of object.
-const FILES: [(&str, &str); 5] = [
+const FILE_NAMES: [(&str, &str); 5] = [
     ("TalosCluster", "cluster.yaml"),
     ("TalosConfigPatch", "config-patches.yaml"),
     ("TalosMachine", "machines.yaml"),
@@ -37,6 +37,7 @@ impl GitFolder {
     /// Writes the objects into `folder`, and returns the paths of the files. The Secrets are
     /// written to the subfolder `secrets`, which Git ignores and only the owner can read.
     pub fn write(&self, folder: &Path) -> anyhow::Result<Vec<PathBuf>> {
+        // Only the Secret with the secrets bundle is protected against pruning by Flux and Argo CD.
         let bundle = self
             .bundle
             .iter()
@@ -46,17 +47,17 @@ impl GitFolder {
             .iter()
             .map(|secret| secret_manifest(secret, false));
         let secrets = documents(bundle.chain(others))?;
-        let ignored = if secrets.is_empty() { "" } else { "*\n" };
+        let gitignore = if secrets.is_empty() { "" } else { "*\n" };
         let mut files = vec![
-            ("secrets/.gitignore", ignored.to_owned()),
+            ("secrets/.gitignore", gitignore.to_owned()),
             ("secrets/secrets.yaml", secrets),
         ];
-        for (kind, name) in FILES {
+        for (kind, name) in FILE_NAMES {
             let text = self
                 .objects
                 .iter()
                 .filter(|object| object["kind"] == kind)
-                .map(|object| self.with_hosts(object))
+                .map(|object| self.yaml_with_host_comments(object))
                 .collect::<anyhow::Result<String>>()?;
             files.push((name, text));
         }
@@ -64,7 +65,7 @@ impl GitFolder {
     }
 
     /// Formats an object as YAML, with a comment that names the host after each machine UUID.
-    fn with_hosts(&self, object: &Value) -> anyhow::Result<String> {
+    fn yaml_with_host_comments(&self, object: &Value) -> anyhow::Result<String> {
         let object = &without_substitution(object.clone());
         let plain = documents([object])?;
         let lines = plain.lines().map(|line| {
@@ -138,27 +139,27 @@ fn write_without_overwriting(
     for (path, text) in &files {
         // A file that holds only the start of the text may be replaced. An earlier run may have
         // been killed while it wrote the file.
-        let is_free = match fs::read(path) {
+        let may_write = match fs::read(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => true,
             read => {
-                let existing = read.with_context(|| write_context(path))?;
+                let existing = read.with_context(|| writing_message(path))?;
                 text.as_bytes().starts_with(&existing)
             }
         };
         ensure!(
-            is_free,
+            may_write,
             "{} exists with other content, so nothing was written; use another folder",
             path.display()
         );
     }
-    fs::create_dir_all(folder).with_context(|| write_context(folder))?;
+    fs::create_dir_all(folder).with_context(|| writing_message(folder))?;
     for (path, text) in &files {
         let written = if path.parent() == Some(&folder.join("secrets")) {
             write_private(path, text)
         } else {
             fs::write(path, text)
         };
-        written.with_context(|| write_context(path))?;
+        written.with_context(|| writing_message(path))?;
     }
     Ok(files.into_iter().map(|(path, _)| path).collect())
 }
@@ -174,7 +175,7 @@ pub fn documents(objects: impl IntoIterator<Item = impl Serialize>) -> anyhow::R
     Ok(text)
 }
 
-fn write_context(path: &Path) -> String {
+fn writing_message(path: &Path) -> String {
     format!("writing {}", path.display())
 }
 
@@ -208,7 +209,9 @@ mod tests {
             (json!({"machines": ["uuid"]}), true),
             (json!({"patch": "names:\n- uuid\n"}), false),
         ] {
-            let text = folder.with_hosts(&json!({"spec": spec})).expect("a text");
+            let text = folder
+                .yaml_with_host_comments(&json!({"spec": spec}))
+                .expect("a text");
             assert_eq!(text.contains("# cp-1"), has_comment, "{text}");
         }
     }

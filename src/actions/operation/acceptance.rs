@@ -5,7 +5,9 @@ use crate::actions::api::conditions::if_true;
 use crate::actions::api::error::{ActionError, bounded};
 use crate::actions::api::find::machines_of;
 use crate::actions::api::object::{merge, siblings};
-use crate::actions::operation::{VOLUMES, as_administrator, ask_endpoint, in_time};
+use crate::actions::operation::{
+    VOLUMES_TIMEOUT, as_administrator, ask_endpoint, read_with_timeout,
+};
 use ichor_core::Parsed;
 use ichor_core::cluster::volumes::{Fate, Impact, Wipe};
 use ichor_core::common::text::listed;
@@ -20,6 +22,9 @@ use ichor_machineconfig::contract_of;
 use kube::{Api, Client, ResourceExt as _};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
+
+/// Maximum number of times that a write of `spec.accept` is repeated after a conflict.
+const CONFLICT_RETRIES_MAX: u32 = 3;
 
 /// What a person is asked to accept for a cluster.
 #[derive(Debug, PartialEq, Eq)]
@@ -49,16 +54,17 @@ impl Pending {
             .cloned()
             .collect();
         for machine in machines.into_iter().filter(|machine| machine.is_approved()) {
-            let awaited: Vec<&RiskyChange> = machine
+            let awaiting_acceptance: Vec<&RiskyChange> = machine
                 .status
                 .iter()
                 .flat_map(|status| &status.awaiting_acceptance)
                 .collect();
-            // The status does not show which entries such a machine still needs, so keep them all.
-            if awaited.is_empty() && !is_converged(machine) {
+            // A machine that has not converged may still need any of the accepted entries, and its
+            // status does not say which. Keep them all.
+            if awaiting_acceptance.is_empty() && !is_converged(machine) {
                 accept.extend(accepted.iter().cloned());
             }
-            for change in awaited {
+            for change in awaiting_acceptance {
                 accept.insert(change.acceptance());
                 if !accepted.contains(&change.acceptance()) {
                     changes
@@ -81,7 +87,7 @@ impl Pending {
 
     /// Keeps only the changes of one setting. All existing entries of `spec.accept` stay.
     #[must_use]
-    pub fn of_setting(mut self, cluster: &TalosCluster, setting: &str) -> Self {
+    pub fn limited_to_setting(mut self, cluster: &TalosCluster, setting: &str) -> Self {
         self.changes.retain(|change, _| change.setting == setting);
         let new = self.changes.keys().map(RiskyChange::acceptance);
         self.accept = new.chain(cluster.spec.accept.iter().cloned()).collect();
@@ -103,7 +109,7 @@ impl Pending {
 
     /// Proposes to add only `entry` to `spec.accept`, whatever changes the machines are waiting
     /// for.
-    pub fn only(cluster: &TalosCluster, entry: &Acceptance) -> Self {
+    pub fn single_entry(cluster: &TalosCluster, entry: &Acceptance) -> Self {
         let accepted = &cluster.spec.accept;
         let change = RiskyChange {
             setting: entry.setting.clone(),
@@ -203,10 +209,10 @@ pub async fn pending(
 /// are read with the user's permissions. Hidden characters are not escaped.
 pub async fn warnings(client: &Client, cluster: &TalosCluster, pending: &Pending) -> Vec<String> {
     let mut texts = Vec::new();
-    let mut nodes = Vec::new();
+    let mut renamed_nodes = Vec::new();
     for change in pending.changes.keys() {
         texts.extend(warning(change, contract_of(&cluster.spec)));
-        nodes.extend(old_node(change).map(str::to_owned));
+        renamed_nodes.extend(old_node(change).map(str::to_owned));
     }
     let mut settings = pending.changes.keys().map(|change| &change.setting);
     // Warn if the new endpoint does not respond. A user who may not read the secrets bundle gets no
@@ -216,22 +222,22 @@ pub async fn warnings(client: &Client, cluster: &TalosCluster, pending: &Pending
     {
         texts.extend(silence_warning(&answer));
     }
-    if nodes.is_empty() {
+    if renamed_nodes.is_empty() {
         return texts;
     }
     // To Kubernetes, renaming a Node is the same as removing the old Node with all its disks.
     let wipe = Wipe {
-        nodes: nodes.iter().cloned().collect(),
+        nodes: renamed_nodes.iter().cloned().collect(),
         fate: Fate::Removed,
         ..Wipe::default()
     };
-    let read = Box::pin(async {
+    let read_impact = Box::pin(async {
         let access = as_administrator(client, cluster).await?;
         let drivers = &cluster.spec.external_storage_drivers;
         anyhow::Ok(access.impact(&wipe, drivers).await?)
     });
-    let impact = in_time(VOLUMES, read).await;
-    texts.extend(volume_warning(&nodes, impact));
+    let impact = read_with_timeout(VOLUMES_TIMEOUT, read_impact).await;
+    texts.extend(volume_warning(&renamed_nodes, impact));
     texts
 }
 
@@ -272,7 +278,7 @@ pub async fn accept(
 ) -> Result<(), ActionError> {
     let clusters = siblings(client, cluster);
     let name = cluster.name_any();
-    let mut tries = 0;
+    let mut conflicts = 0;
     loop {
         let live = bounded("reading the cluster", clusters.get(&name)).await?;
         if live.uid() != cluster.uid() || live.spec != cluster.spec {
@@ -284,8 +290,10 @@ pub async fn accept(
         match merge(client, cluster, change, "accepting the changes").await {
             // A conflict may only mean that the controller has just written the status, so try
             // again.
-            Err(ActionError::Kube(kube::Error::Api(status))) if status.code == 409 && tries < 3 => {
-                tries += 1;
+            Err(ActionError::Kube(kube::Error::Api(status)))
+                if status.code == 409 && conflicts < CONFLICT_RETRIES_MAX =>
+            {
+                conflicts += 1;
             }
             merged => return merged.map(drop),
         }
@@ -362,7 +370,7 @@ mod tests {
                 .map(|(change, names)| format!("{} {}", change.setting, names.join(",")));
             assert_eq!(shown.collect::<Vec<_>>(), ["endpoint a,b"]);
             for (setting, added) in [("endpoint", 1), ("tryAgain", 0)] {
-                let only = Pending::of(&cluster, &machines).of_setting(&cluster, setting);
+                let only = Pending::of(&cluster, &machines).limited_to_setting(&cluster, setting);
                 assert_eq!((only.changes.len(), only.accept.len()), (added, 3 + added));
             }
         }

@@ -15,8 +15,8 @@ use kube::{Client, ResourceExt as _};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Time limit for reading the Pods or other objects of the cluster, whose API may be down.
-pub const PODS: Duration = Duration::from_secs(5);
+/// Time limit for one read from a cluster's Kubernetes API, which may be down.
+pub const API_TIMEOUT: Duration = Duration::from_secs(5);
 const NO_BUNDLE: &str = "you may not read the secrets bundle of the cluster";
 
 /// Connects to the endpoint of a cluster with a certificate from its secrets bundle.
@@ -37,12 +37,13 @@ async fn kubernetes_access(
         object: Arc::new(cluster.clone().into()),
         bundle: Arc::new(bundle.context(NO_BUNDLE)?),
     };
-    let access = KubernetesAccess::new(client.clone(), Roots::default(), true);
+    let allow_local_addresses = true;
+    let access = KubernetesAccess::new(client.clone(), Roots::default(), allow_local_addresses);
     Ok((access, managed))
 }
 
 /// Returns a certificate for `os:admin` from the secrets bundle of a cluster.
-pub(super) async fn talos_administrator(
+pub(super) async fn talos_admin_credential(
     client: &Client,
     cluster: &TalosCluster,
 ) -> anyhow::Result<Credential> {

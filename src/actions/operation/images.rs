@@ -81,7 +81,7 @@ pub async fn media(
     if let Some(Source::Schematic(registration)) = &source {
         Factory::prepare(registration, version, true).await?;
     }
-    let (factory, schematic) = schematic(cluster, source.as_ref(), running).context(
+    let (factory, schematic) = factory_and_schematic(cluster, source.as_ref(), running).context(
         "the image of the cluster is not from an Image Factory, so Ichor knows no media for it",
     )?;
     Ok(Media::of(&factory, &schematic, version, hardware))
@@ -90,7 +90,7 @@ pub async fn media(
 /// Returns the URL of the Image Factory and the ID of the schematic, or `None` if the image does
 /// not come from a factory. `source` is what the spec asks for, and `running` is the image of a
 /// control plane.
-fn schematic(
+fn factory_and_schematic(
     cluster: &TalosCluster,
     source: Option<&Source>,
     running: Option<&BootImage>,
@@ -105,7 +105,7 @@ fn schematic(
                 schematic,
                 ..
             } => (Some(registry), schematic),
-            Origin::Stock => return schematic(cluster, None, running),
+            Origin::Stock => return factory_and_schematic(cluster, None, running),
             Origin::Private => return None,
         },
         (None, Some(running)) => (running.factory.as_deref(), running_schematic(running)?),

@@ -1,7 +1,7 @@
 //! Warns about the machines and credentials that a CA rotation would leave behind, and about the
 //! machines that would pause the rotation.
 
-use super::access::{PODS, as_administrator};
+use super::access::{API_TIMEOUT, as_administrator};
 use crate::actions::api::error::bounded;
 use crate::actions::text::rows::visible;
 use crate::runtime::clock;
@@ -44,24 +44,25 @@ async fn orphan_warning(
     cluster: &TalosCluster,
     machines: &[TalosMachine],
 ) -> Option<String> {
-    let lost = "keep the old CAs, drop out of the cluster, and can no longer be reclaimed with its secrets";
-    let read = async { anyhow::Ok(as_administrator(client, cluster).await?.names().await?) };
-    let Ok(Ok(mut nodes)) = tokio::time::timeout(PODS, read).await else {
+    let consequence = "keep the old CAs, drop out of the cluster, and can no longer be reclaimed with its secrets";
+    let read_node_names =
+        async { anyhow::Ok(as_administrator(client, cluster).await?.names().await?) };
+    let Ok(Ok(mut nodes)) = tokio::time::timeout(API_TIMEOUT, read_node_names).await else {
         return Some(format!(
-            "the Nodes of the cluster could not be read. Machines without an approved TalosMachine {lost}"
+            "the Nodes of the cluster could not be read. Machines without an approved TalosMachine {consequence}"
         ));
     };
-    let known: Vec<_> = machines
+    let managed_nodes: Vec<_> = machines
         .iter()
         .filter(|machine| machine.is_approved())
         .filter_map(node_of)
         .collect();
-    nodes.retain(|node| !known.contains(node));
+    nodes.retain(|node| !managed_nodes.contains(node));
     if nodes.is_empty() {
         return None;
     }
     Some(format!(
-        "these Nodes have no approved TalosMachine: {}. They {lost}. Adopt or reclaim them first",
+        "these Nodes have no approved TalosMachine: {}. They {consequence}. Adopt or reclaim them first",
         listed(&nodes)
     ))
 }
@@ -93,18 +94,18 @@ fn earlier_rotation_warning(
     rotation: &CaRotation,
     ca: ClusterCa,
 ) -> Option<String> {
-    let record = cluster.rotated_cas().get(ca)?;
-    Some(match record.pass {
-        Some(pass) if record.secret == rotation.secret_ref.name => format!(
+    let last_rotation = cluster.rotated_cas().get(ca)?;
+    Some(match last_rotation.pass {
+        Some(pass) if last_rotation.secret == rotation.secret_ref.name => format!(
             "this continues the rotation of the {ca} at pass {pass:?}, and skips earlier passes"
         ),
         Some(_) => format!(
             "the rotation to the {ca} in Secret {} is not finished. Ichor refuses another one, unless the machines have it already",
-            record.secret
+            last_rotation.secret
         ),
         None => format!(
             "the {ca} was rotated before, to that in Secret {}",
-            record.secret
+            last_rotation.secret
         ),
     })
 }

@@ -25,5 +25,5 @@ pub use preview::{MachineUpgrade, Preview, preview};
 pub use progress::{
     about, headline, is_passed_over, kind_title, machine_state, progress, stages, steps, title,
 };
-pub use readings::{VOLUMES, in_time};
+pub use readings::{VOLUMES_TIMEOUT, read_with_timeout};
 pub use request::{ClusterRequest, NodeRequest, blocker, new_operation, new_restore, refusal};

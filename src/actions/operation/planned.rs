@@ -11,7 +11,7 @@ use ichor_crds::{TalosCluster, TalosMachine, TalosOperation};
 use kube::{Client, ResourceExt as _};
 use std::collections::HashSet;
 
-/// Returns the names of the machines that an operation would visit if it began now, in order. The
+/// Returns the names of the machines that an operation would act on if it began now, in order. The
 /// list is empty if the operation has begun or cannot be planned.
 pub async fn planned_machines(client: &Client, operation: &TalosOperation) -> Vec<String> {
     let has_begun = !operation.entries().is_empty();
@@ -24,14 +24,16 @@ pub async fn planned_machines(client: &Client, operation: &TalosOperation) -> Ve
     let Ok(plan) = plan(operation, &cluster, &machines) else {
         return Vec::new();
     };
-    // An operation with stages visits a machine several times. List each machine only once.
+    // A machine may be in several batches, for example in each pass of a CA rotation. List each
+    // machine only once.
     let mut seen = HashSet::new();
-    plan.batches
-        .iter()
-        .flat_map(|batch| &batch.machines)
-        .filter(|machine| seen.insert(machine.name_any()))
-        .map(|machine| visible(&machine.label()))
-        .collect()
+    let mut names = Vec::new();
+    for machine in plan.batches.iter().flat_map(|batch| &batch.machines) {
+        if seen.insert(machine.name_any()) {
+            names.push(visible(&machine.label()));
+        }
+    }
+    names
 }
 
 /// Reads the cluster of an operation, and its machines.

@@ -89,7 +89,7 @@ impl Preview {
             };
             format!("{state}: {}", object.name)
         });
-        let cycles = (!self.power_cycled.is_empty()).then(|| {
+        let power_cycles = (!self.power_cycled.is_empty()).then(|| {
             format!(
                 "power cycle instead of kexec: {}",
                 listed(&self.power_cycled)
@@ -101,7 +101,7 @@ impl Preview {
             .map(|url| format!("release notes: {url}"));
         images
             .chain(notes)
-            .chain(cycles)
+            .chain(power_cycles)
             .chain(objects)
             .map(|line| visible(&line))
             .collect()
@@ -121,6 +121,7 @@ pub async fn preview(
     let mut preview = Preview::default();
     add_talos_upgrades(&mut preview, &plan, spec)?;
     if plan.batches.iter().any(Batch::applies_manifests) {
+        // For a rollout, such as a Kubernetes upgrade, only the outdated objects are listed.
         preview.manifests = cluster
             .status
             .iter()
@@ -148,38 +149,44 @@ pub async fn preview(
         .new_releases()
         .first()
         .map(|(_, release)| release_notes(*release));
-    let readings = Box::pin(readings::read(client, &facts, allow_local_addresses)).await;
+    let readings = Box::pin(readings::read_all(client, &facts, allow_local_addresses)).await;
     let findings = preflight::findings(&facts, &readings);
     let texts = preflight::texts(&findings);
     preview
         .warnings
         .extend(texts.iter().map(|text| visible(text)));
     preview.consent = preflight::consent(&findings);
-    let mut held = findings;
-    held.retain(|finding| {
+    let mut needing_consent = findings;
+    needing_consent.retain(|finding| {
         matches!(
             finding.hold,
             Hold::UntilAccepted(_) | Hold::UntilConfirmed(_)
         )
     });
-    preview.to_confirm = preflight::texts(&held)
+    preview.to_confirm = preflight::texts(&needing_consent)
         .iter()
         .map(|text| visible(text))
         .collect();
-    let version = |machine: &TalosMachine| {
+    let name_and_kubernetes_version = |machine: &TalosMachine| {
         Some((machine.label(), Running::of(machine).kubernetes?.to_owned()))
     };
-    preview.kubernetes = machines.iter().filter_map(version).collect();
-    let images = readings.components.into_iter().flat_map(|all| all.images);
+    preview.kubernetes = machines
+        .iter()
+        .filter_map(name_and_kubernetes_version)
+        .collect();
+    let images = readings
+        .components
+        .into_iter()
+        .flat_map(|components| components.images);
     preview
         .images
         .extend(images.map(|(image, machines)| (Some(image), machines)));
     preview.power_cycled = power_cycled(&plan, spec);
-    let named = |batch: Batch<'_>| {
+    let names_and_steps = |batch: Batch<'_>| {
         let names = batch.machines.into_iter().map(TalosMachine::label);
         (names.collect(), batch.steps)
     };
-    preview.batches = plan.batches.into_iter().map(named).collect();
+    preview.batches = plan.batches.into_iter().map(names_and_steps).collect();
     Ok(preview)
 }
 

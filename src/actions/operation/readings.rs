@@ -1,6 +1,8 @@
-//! Reads the data for the preflight checks of a preview, with the user's permissions.
+//! Reads the data that the preflight checks need when a user previews an operation. The data comes
+//! from the cluster's Kubernetes API, its machines and the Image Factory, and is read with the
+//! user's permissions.
 
-use super::access::{PODS, as_administrator, talos_administrator};
+use super::access::{API_TIMEOUT, as_administrator, talos_admin_credential};
 use crate::access::{Factory, Nodes, next_boot, running_endpoints};
 use crate::actions::config::{connect, read_cluster, render};
 use crate::actions::machine::live::dialer;
@@ -18,10 +20,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Time limit for reading the volumes of the cluster, whose API may be down.
-pub const VOLUMES: Duration = Duration::from_secs(15);
+pub const VOLUMES_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Maximum number of machines that a preview asks about their next boot.
-const BOOTS_MAX: usize = 32;
+const NEXT_BOOT_MACHINES_MAX: usize = 32;
 /// Time limit for connecting to one machine. A firewall may block this computer from all machines.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(3);
 /// Time limit for reading the endpoints of all machines.
@@ -30,26 +32,29 @@ const ENDPOINTS_TIMEOUT: Duration = Duration::from_secs(15);
 /// Makes the readings that the plan in `facts` needs, all at the same time. A failed reading is
 /// stored as an error. `allow_local_addresses` allows an Image Factory and machines at local
 /// addresses.
-pub(super) async fn read(
+pub(super) async fn read_all(
     client: &Client,
     facts: &Facts<'_>,
     allow_local_addresses: bool,
 ) -> Readings {
     let cluster = facts.cluster;
     let mut readings = Readings::default();
-    let administrator = in_time(PODS, as_administrator(client, cluster)).await;
+    let administrator = read_with_timeout(API_TIMEOUT, as_administrator(client, cluster)).await;
     let access = || {
         administrator
             .as_ref()
             .map_err(|why| anyhow::anyhow!("{why}"))
     };
+    // Each future below fills its own fields of `readings`, and does nothing unless the operation
+    // needs those fields.
     let drains = async {
         if facts.drains().is_empty() {
             return;
         }
         let as_user = Nodes::new(client.clone(), &cluster.name_any(), Vec::new());
-        readings.guards = in_time(PODS, async { Ok(access()?.guards(facts).await?) }).await;
-        let read = in_time(PODS, async {
+        readings.guards =
+            read_with_timeout(API_TIMEOUT, async { Ok(access()?.guards(facts).await?) }).await;
+        let capacity_and_obstacles = read_with_timeout(API_TIMEOUT, async {
             // If Ichor runs in this cluster, try the user's own credentials first. None of Ichor's
             // roles may read Nodes or Pods, so fall back to a certificate from the secrets bundle,
             // which an administrator may read.
@@ -60,36 +65,38 @@ pub(super) async fn read(
             }
             Ok(access()?.for_drains(facts).await)
         });
-        (readings.capacity, readings.obstacles) = match read.await {
+        (readings.capacity, readings.obstacles) = match capacity_and_obstacles.await {
             Ok(both) => both,
             Err(why) => (Err(why.clone()), Err(why)),
         };
     };
     let health_checks = async {
         if facts.needs_health_checks() {
-            let read = async { failed_check(access()?, cluster).await };
-            readings.failed_check = in_time(PODS, read).await;
+            let run_checks = async { first_failed_check(access()?, cluster).await };
+            readings.failed_check = read_with_timeout(API_TIMEOUT, run_checks).await;
         }
     };
     let storage = async {
         if facts.stops_machines() {
-            readings.storage = in_time(PODS, async { storage_problems(access()?).await }).await;
+            readings.storage =
+                read_with_timeout(API_TIMEOUT, async { storage_problems(access()?).await }).await;
         }
     };
     let impact = async {
         let Some(wipe) = facts.wipe() else { return };
         let drivers = &cluster.spec.external_storage_drivers;
-        let read = async { Ok(access()?.impact(&wipe, drivers).await?) };
-        readings.impact = in_time(VOLUMES, read).await;
+        let affected_volumes = async { Ok(access()?.impact(&wipe, drivers).await?) };
+        readings.impact = read_with_timeout(VOLUMES_TIMEOUT, affected_volumes).await;
         if readings.impact.is_err() {
-            readings.snapshots = snapshots(client, facts).await;
+            readings.snapshots = read_restore_snapshots(client, facts).await;
         }
     };
     let kubernetes = async {
         if let Some((version, target)) = facts.new_kubernetes() {
-            let read = async { Ok(access()?.removed_apis(target).await?) };
-            readings.removed_apis = in_time(PODS, read).await;
-            readings.components = Box::pin(components(client, cluster, version, target)).await;
+            let removed_apis = async { Ok(access()?.removed_apis(target).await?) };
+            readings.removed_apis = read_with_timeout(API_TIMEOUT, removed_apis).await;
+            readings.components =
+                Box::pin(check_components(client, cluster, version, target)).await;
         }
     };
     let factory = async {
@@ -99,10 +106,10 @@ pub(super) async fn read(
     };
     let talos = async { readings.breaks = Box::pin(breaking_changes(client, facts)).await };
     let boots = async {
-        readings.next_boots = Box::pin(next_boots(client, facts, allow_local_addresses)).await;
+        readings.next_boots = Box::pin(read_next_boots(client, facts, allow_local_addresses)).await;
     };
     let endpoints_in_use = async {
-        readings.endpoints = Box::pin(endpoints(client, facts, allow_local_addresses)).await;
+        readings.endpoints = Box::pin(read_endpoints(client, facts, allow_local_addresses)).await;
     };
     tokio::join!(
         drains,
@@ -119,19 +126,20 @@ pub(super) async fn read(
 }
 
 /// Runs a read of the cluster's Kubernetes API with a time limit.
-pub async fn in_time<T>(
+pub async fn read_with_timeout<T>(
     limit: Duration,
-    read: impl Future<Output = anyhow::Result<T>>,
+    request: impl Future<Output = anyhow::Result<T>>,
 ) -> Reading<T> {
-    match tokio::time::timeout(limit, Box::pin(read)).await {
-        Ok(read) => read.map_err(|error| error.to_string()),
+    match tokio::time::timeout(limit, Box::pin(request)).await {
+        Ok(response) => response.map_err(|error| error.to_string()),
         Err(_) => Err("the Kubernetes API of the cluster does not respond".to_owned()),
     }
 }
 
-/// Asks the first [`BOOTS_MAX`] machines that will reboot what their next boot would change. The
-/// limit is safe, because the controller asks every machine again before it reboots that machine.
-async fn next_boots(
+/// Asks the first [`NEXT_BOOT_MACHINES_MAX`] machines that will reboot what their next boot would
+/// change. The limit is safe, because the controller asks every machine again before it reboots
+/// that machine.
+async fn read_next_boots(
     client: &Client,
     facts: &Facts<'_>,
     allow_local_addresses: bool,
@@ -139,50 +147,60 @@ async fn next_boots(
     if facts.rebooted().next().is_none() {
         return Ok(BTreeMap::new());
     }
-    let credential = &in_time(PODS, talos_administrator(client, facts.cluster)).await?;
+    let credential =
+        &read_with_timeout(API_TIMEOUT, talos_admin_credential(client, facts.cluster)).await?;
     let dialer = &dialer(allow_local_addresses);
-    let reads = facts.rebooted().take(BOOTS_MAX).map(|machine| async move {
-        let dial = tokio::time::timeout(DIAL_TIMEOUT, connect(machine, credential, dialer));
-        let boot = match dial.await {
-            Ok(Ok(connection)) => next_boot(&connection, machine).await,
-            Ok(Err(_)) | Err(_) => Err("a machine does not respond to this computer".to_owned()),
-        };
-        (machine.name_any(), boot)
-    });
+    let reads = facts
+        .rebooted()
+        .take(NEXT_BOOT_MACHINES_MAX)
+        .map(|machine| async move {
+            let dial = tokio::time::timeout(DIAL_TIMEOUT, connect(machine, credential, dialer));
+            let boot = match dial.await {
+                Ok(Ok(connection)) => next_boot(&connection, machine).await,
+                Ok(Err(_)) | Err(_) => {
+                    Err("a machine does not respond to this computer".to_owned())
+                }
+            };
+            (machine.name_any(), boot)
+        });
     Ok(join_all(reads).await.into_iter().collect())
 }
 
 /// Asks the machines in [`Facts::endpoint_users`] which Kubernetes endpoint they use now. Fails if
 /// none of them responds.
-async fn endpoints(
+async fn read_endpoints(
     client: &Client,
     facts: &Facts<'_>,
     allow_local_addresses: bool,
 ) -> Reading<BTreeMap<String, RunningEndpoint>> {
-    let users = facts.endpoint_users();
-    if users.is_empty() {
+    let machines = facts.endpoint_users();
+    if machines.is_empty() {
         return Ok(BTreeMap::new());
     }
-    let credential = &in_time(PODS, talos_administrator(client, facts.cluster)).await?;
+    let credential =
+        &read_with_timeout(API_TIMEOUT, talos_admin_credential(client, facts.cluster)).await?;
     let dialer = &dialer(allow_local_addresses);
-    let reads = running_endpoints(&users, |machine| async move {
+    let reads = running_endpoints(&machines, |machine| async move {
         let dial = tokio::time::timeout(DIAL_TIMEOUT, connect(machine, credential, dialer));
         dial.await.ok()?.ok()
     });
     match tokio::time::timeout(ENDPOINTS_TIMEOUT, reads).await {
-        Ok(read)
-            if read
+        Ok(endpoints)
+            if endpoints
                 .values()
                 .any(|endpoint| *endpoint != RunningEndpoint::Silent) =>
         {
-            Ok(read)
+            Ok(endpoints)
         }
         Ok(_) | Err(_) => Err("the machines do not respond to this computer".to_owned()),
     }
 }
 
 /// Runs the cluster's health checks in order, and returns the message of the first that fails.
-async fn failed_check(access: &Nodes, cluster: &TalosCluster) -> anyhow::Result<Option<String>> {
+async fn first_failed_check(
+    access: &Nodes,
+    cluster: &TalosCluster,
+) -> anyhow::Result<Option<String>> {
     for (index, spec) in cluster.spec.health_checks.iter().enumerate() {
         let why = match check::Check::new(spec) {
             Ok(check) => access.check(&check).await?,
@@ -206,14 +224,16 @@ async fn storage_problems(access: &Nodes) -> anyhow::Result<Option<Vec<String>>>
 
 /// Returns the snapshots of the TalosEtcdBackup that the operation restores. The list is empty if
 /// the backup cannot be read, and the preview then says that the loss is not known.
-async fn snapshots(client: &Client, facts: &Facts<'_>) -> Vec<Snapshot> {
+async fn read_restore_snapshots(client: &Client, facts: &Facts<'_>) -> Vec<Snapshot> {
     let Some(restore) = facts.request().restore() else {
         return Vec::new();
     };
     let namespace = facts.operation.namespace().unwrap_or_default();
     let backups = Api::<TalosEtcdBackup>::namespaced(client.clone(), &namespace);
-    let read = async { Ok(backups.get(&restore.backup_ref.name).await?) };
-    let status = in_time(PODS, read).await.map(|backup| backup.status);
+    let get_backup = async { Ok(backups.get(&restore.backup_ref.name).await?) };
+    let status = read_with_timeout(API_TIMEOUT, get_backup)
+        .await
+        .map(|backup| backup.status);
     status.ok().flatten().unwrap_or_default().snapshots
 }
 
@@ -253,7 +273,7 @@ async fn breaking_changes(client: &Client, facts: &Facts<'_>) -> Reading<Vec<(St
 /// Checks the Kubernetes components in the rendered configuration of each machine against the new
 /// version. Machines with an upgrade hold are skipped, and so are patches that are stored in
 /// Secrets.
-async fn components(
+async fn check_components(
     client: &Client,
     cluster: &TalosCluster,
     version: &str,

@@ -1,5 +1,8 @@
 //! Prepares a CA rotation with the user's permissions: the new CAs, their Secret, and the files
 //! that the user needs afterwards.
+//!
+//! The controller rotates a CA in several passes over the machines. `status` has an entry for each
+//! rotated CA, whose `pass` is the current pass, or `None` once the rotation is finished.
 
 use crate::access::keychain::{Keychain, PREVIOUS_KEY, part, wanted};
 use crate::actions::api::error::bounded;
@@ -28,7 +31,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// Validity of the kubeconfig for the time after the rotation. A rotation may be paused for days.
-const KUBECONFIG_LIFE: SignedDuration = SignedDuration::from_hours(30 * 24);
+const KUBECONFIG_VALIDITY: SignedDuration = SignedDuration::from_hours(30 * 24);
 
 /// Where the new CAs come from.
 pub enum Origin {
@@ -76,8 +79,8 @@ impl Rotation {
             .unwrap_or_else(|| format!("{name}-ca-{digest:.8}"));
 
         // The Secret holds two partial bundles: the new CAs, and the CAs that they replace.
-        let mut new_file = String::from("{}");
-        let mut previous_file = String::from("{}");
+        let mut new_cas_file = String::from("{}");
+        let mut previous_cas_file = String::from("{}");
         let mut rotated_after = cluster.rotated_cas().clone();
         for (ca, pair) in &pairs {
             let in_bundle = keychain.in_bundle(*ca)?;
@@ -90,25 +93,28 @@ impl Rotation {
                 !is_refused,
                 "the new {ca} is one that the cluster uses or has retired, so there is nothing to rotate"
             );
-            let mut record = wanted.both();
-            if let Some(previous) = keychain.find(*ca, &record.previous) {
-                previous_file = previous
-                    .put_into(previous_file.as_bytes(), None)?
+            let mut status_entry = wanted.both();
+            if let Some(previous) = keychain.find(*ca, &status_entry.previous) {
+                previous_cas_file = previous
+                    .put_into(previous_cas_file.as_bytes(), None)?
                     .to_string();
             }
-            new_file = pair.put_into(new_file.as_bytes(), None)?.to_string();
-            record.pass = None;
-            rotated_after.set(*ca, record);
+            new_cas_file = pair.put_into(new_cas_file.as_bytes(), None)?.to_string();
+            status_entry.pass = None;
+            rotated_after.set(*ca, status_entry);
         }
-        let to_store = secret_with(
+        let to_store = immutable_secret(
             &secret,
             &namespace,
-            [(BUNDLE_KEY, new_file), (PREVIOUS_KEY, previous_file)],
+            [
+                (BUNDLE_KEY, new_cas_file),
+                (PREVIOUS_KEY, previous_cas_file),
+            ],
         );
         let kubeconfig = pairs
             .iter()
             .find(|(ca, _)| *ca == ClusterCa::Kubernetes)
-            .map(|(_, pair)| kubeconfig_of(cluster, &keychain, pair))
+            .map(|(_, pair)| transitional_kubeconfig(cluster, &keychain, pair))
             .transpose()?;
 
         let mut operation = new_operation(OperationKind::CaRotation, &name, &namespace, None);
@@ -187,7 +193,7 @@ async fn new_cas(
 ) -> Result<NewCas> {
     let secrets: Api<Secret> =
         Api::namespaced(client.clone(), &cluster.namespace().unwrap_or_default());
-    let read = async |name: &str, chosen_by: ChosenBy| {
+    let read_secret = async |name: &str, chosen_by: ChosenBy| {
         let found = bounded("reading the Secret with the new CAs", secrets.get_opt(name)).await?;
         let file = found.and_then(|secret| secret.data?.remove(BUNDLE_KEY));
         let missing = || {
@@ -213,8 +219,10 @@ async fn new_cas(
             secret: None,
             chosen_by: ChosenBy::Person,
         },
-        (Origin::Secret(name), _) => read(&name, ChosenBy::Person).await?,
-        (Origin::New, Some(last)) => read(&last.secret, ChosenBy::UnfinishedRotation).await?,
+        (Origin::Secret(name), _) => read_secret(&name, ChosenBy::Person).await?,
+        (Origin::New, Some(last)) => {
+            read_secret(&last.secret, ChosenBy::UnfinishedRotation).await?
+        }
         (Origin::New, None) => {
             let mut pairs = Vec::new();
             for &ca in cas {
@@ -226,7 +234,7 @@ async fn new_cas(
             });
         }
     };
-    refuse_foreign(client, cluster, &source.description, &source.file).await?;
+    refuse_bundle_of_other_cluster(client, cluster, &source.description, &source.file).await?;
     let now = clock::now();
     let mut pairs = Vec::new();
     let mut stored_in = source.secret.clone();
@@ -294,7 +302,7 @@ impl Source {
 /// Fails if `file` is the secrets bundle of another cluster, so that the mistake is caught before
 /// anything is stored. This check compares only cluster IDs. The controller later compares the CAs
 /// themselves [ca-decides].
-async fn refuse_foreign(
+async fn refuse_bundle_of_other_cluster(
     client: &Client,
     cluster: &TalosCluster,
     description: &str,
@@ -316,7 +324,7 @@ async fn refuse_foreign(
 }
 
 /// Builds an immutable Secret from pairs of a key and a text.
-fn secret_with(name: &str, namespace: &str, files: [(&str, String); 2]) -> Secret {
+fn immutable_secret(name: &str, namespace: &str, files: [(&str, String); 2]) -> Secret {
     let files = files.map(|(key, text)| (key.to_owned(), ByteString(text.into_bytes())));
     let mut secret = Secret {
         data: Some(BTreeMap::from(files)),
@@ -349,7 +357,7 @@ fn final_bundle(
 
 /// Makes a kubeconfig whose certificate is signed by the new CA, and which trusts both the new and
 /// the old CA.
-fn kubeconfig_of(
+fn transitional_kubeconfig(
     cluster: &TalosCluster,
     keychain: &Keychain,
     new: &CaPair,
@@ -359,13 +367,16 @@ fn kubeconfig_of(
         new.authority(now)?,
         &cluster.name_any(),
         &cluster.spec.endpoint,
-        KUBECONFIG_LIFE,
+        KUBECONFIG_VALIDITY,
         now,
     )?;
     let in_bundle = keychain.in_bundle(ClusterCa::Kubernetes)?;
     let old = match &cluster.rotated_cas().kubernetes {
         Some(last) if new.is(&last.certificate) => &last.previous,
-        Some(last) => in_use(last).0,
+        Some(last) => {
+            let (issuing_ca, _) = in_use(last);
+            issuing_ca
+        }
         None => in_bundle.certificate(),
     };
     config.ca.push_str(old);
@@ -385,21 +396,21 @@ pub fn across_rotation(old: Client, new: Client) -> Client {
             let retry = body
                 .try_clone()
                 .map(|copy| Request::from_parts(head.clone(), copy));
-            let answer = old.send(Request::from_parts(head, body)).await;
-            let is_refused = answer.as_ref().map_or(true, |response| {
+            let first_result = old.send(Request::from_parts(head, body)).await;
+            let is_refused = first_result.as_ref().map_or(true, |response| {
                 response.status() == StatusCode::UNAUTHORIZED
             });
             if !is_refused {
-                return answer;
+                return first_result;
             }
             let Some(retry) = retry else {
-                return answer;
+                return first_result;
             };
             // If the retry fails too, return the first result. It explains more when the cluster
             // does not accept the new CA yet, or is not the cluster that stores the operation.
             match new.send(retry).await {
                 Ok(second) if second.status().is_success() => Ok(second),
-                _ => answer,
+                _ => first_result,
             }
         }
     });

@@ -32,7 +32,7 @@ impl Edit {
         }
     }
 
-    /// Returns the same change as a merge patch.
+    /// Returns the edit as a merge patch for the TalosCluster.
     pub fn patch(&self) -> Value {
         json!({"spec": self})
     }
@@ -47,14 +47,17 @@ pub async fn running_versions(client: &Client, cluster: &TalosCluster) -> anyhow
         .filter(|machine| !machine.has_upgrade_hold())
         .filter_map(Running::joined)
         .collect();
-    let newer = |product, specified: &str| {
+    let common_newer_version = |product, in_spec: &str| {
         let mut versions = running.iter().map(|machine| machine.version(product));
         let first = versions.next().flatten()?;
         let is_common = versions.all(|version| version == Some(first));
-        (is_common && is_older(specified, first)).then(|| first.to_owned())
+        (is_common && is_older(in_spec, first)).then(|| first.to_owned())
     };
     Ok(Edit {
-        talos_version: newer(Product::Talos, &cluster.spec.talos_version),
-        kubernetes_version: newer(Product::Kubernetes, &cluster.spec.kubernetes_version),
+        talos_version: common_newer_version(Product::Talos, &cluster.spec.talos_version),
+        kubernetes_version: common_newer_version(
+            Product::Kubernetes,
+            &cluster.spec.kubernetes_version,
+        ),
     })
 }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 /// Returns a row with one line for each day on which CAs expire, the earliest first. Returns `None`
 /// if no expiry is known.
-pub(super) fn expiry(authorities: &BTreeMap<String, Time>) -> Option<Row> {
+pub(super) fn expiry_row(authorities: &BTreeMap<String, Time>) -> Option<Row> {
     let mut days: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for (name, Time(end)) in authorities {
         let day = end.strftime("%F").to_string();
@@ -21,7 +21,7 @@ pub(super) fn expiry(authorities: &BTreeMap<String, Time>) -> Option<Row> {
 }
 
 /// Returns a row with one line for each rotated CA, or `None` if no CA was rotated.
-pub(super) fn rotated(cluster: &TalosCluster) -> Option<Row> {
+pub(super) fn rotation_row(cluster: &TalosCluster) -> Option<Row> {
     let lines = cluster.rotated_cas().all().map(|(ca, rotation)| {
         let unfinished = rotation
             .pass
@@ -47,9 +47,9 @@ mod tests {
     #[test]
     fn the_first_day_is_shown_first() {
         let ends = json!({"etcd": "2035-03-01T10:00:00Z", "kubernetes": "2035-03-01T10:00:02Z", "talos": "2031-07-09T00:00:00Z"});
-        let row = expiry(&serde_json::from_value(ends).expect("times")).expect("a row");
+        let row = expiry_row(&serde_json::from_value(ends).expect("times")).expect("a row");
         let want = ["2031-07-09 (talos)", "2035-03-01 (etcd, kubernetes)"];
         assert_eq!(Vec::from_iter(row.values), want);
-        assert_eq!(expiry(&BTreeMap::new()), None);
+        assert_eq!(expiry_row(&BTreeMap::new()), None);
     }
 }

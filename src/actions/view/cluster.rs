@@ -66,8 +66,8 @@ pub fn cluster_view(
         label,
         values: all.into_iter().collect(),
     }));
-    rows.extend(super::authorities::expiry(&status.ca_expiry));
-    rows.extend(super::authorities::rotated(cluster));
+    rows.extend(super::authorities::expiry_row(&status.ca_expiry));
+    rows.extend(super::authorities::rotation_row(cluster));
     let assessment = inventory.cluster(&cluster.name_any(), now);
     rows.extend(state_rows(
         &assessment,

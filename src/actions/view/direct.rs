@@ -1,6 +1,6 @@
 //! Describes a machine from its Talos API alone, without reading a TalosMachine.
 
-use super::{View, failing_service, vitals_rows};
+use super::{View, failing_service_hint, vitals_rows};
 use crate::actions::config::ConfigError;
 use crate::actions::machine::live::Monitor;
 use crate::actions::text::rows::{paragraph, row};
@@ -45,7 +45,7 @@ pub async fn direct_view(connection: Connection, namespace: &str) -> Result<View
         rows.push(row("api server", state.to_owned()));
     }
     rows.extend(vitals_rows(&vitals, clock::now()));
-    let failing = failing_service(&vitals, &format!("{address} --talosconfig FILE"));
+    let failing = failing_service_hint(&vitals, &format!("{address} --talosconfig FILE"));
     let next = failing
         .map(|step| step.sentence(namespace))
         .unwrap_or_default();

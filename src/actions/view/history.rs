@@ -9,7 +9,7 @@ use ichor_crds::{MachineOperationPhase, TalosMachine, TalosOperation};
 use kube::{Client, ResourceExt as _};
 
 /// Number of operations that are shown.
-const SHOWN: usize = 5;
+const OPERATIONS_SHOWN_MAX: usize = 5;
 
 /// Returns the row with the last operations on a machine. Returns `None` if there are none, or if
 /// they cannot be listed.
@@ -20,15 +20,15 @@ pub async fn last_operations(client: &Client, machine: &TalosMachine) -> Option<
         .ok()?
         .into_iter()
         .filter_map(|object| object.try_parse().ok());
-    history(&machine.name_any(), operations.collect())
+    history_row(&machine.name_any(), operations.collect())
 }
 
-fn history(machine: &str, mut operations: Vec<TalosOperation>) -> Option<Row> {
+fn history_row(machine: &str, mut operations: Vec<TalosOperation>) -> Option<Row> {
     operations.sort_by_key(|operation| std::cmp::Reverse(operation.creation_timestamp()));
     let entries: Vec<_> = operations
         .iter()
         .filter_map(|operation| describe(machine, operation))
-        .take(SHOWN)
+        .take(OPERATIONS_SHOWN_MAX)
         .collect();
     (!entries.is_empty()).then_some(Row {
         label: "operations",
@@ -80,7 +80,9 @@ mod tests {
             "              old      2026-12-01 08:00 UTC, by alice, Completed",
         ];
         assert_eq!(
-            history("mine", operations.into()).expect("a row").lines(),
+            history_row("mine", operations.into())
+                .expect("a row")
+                .lines(),
             want
         );
     }

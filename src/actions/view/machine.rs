@@ -204,7 +204,7 @@ fn image(runs: &BootImage, is_outdated: bool) -> Vec<rows::Row> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::actions::view::overview::{Assessed as _, alone};
+    use crate::actions::view::overview::{Assessed as _, inventory_with_only};
     use ichor_crds::{LocalReference, TalosOperation};
     use serde_json::{Value, json};
 
@@ -220,7 +220,7 @@ mod tests {
     }
 
     fn view(machine: &TalosMachine) -> View {
-        machine_view(machine, &alone(machine), Timestamp::MAX)
+        machine_view(machine, &inventory_with_only(machine), Timestamp::MAX)
     }
 
     #[test]
@@ -260,7 +260,7 @@ mod tests {
             (None, "logs: ichor machine logs"),
             (Some(failing), "kubelet fails"),
         ] {
-            let next = next_with_logs(&sick, &alone(&sick), Timestamp::MAX, failing);
+            let next = next_with_logs(&sick, &inventory_with_only(&sick), Timestamp::MAX, failing);
             assert!(next.contains(want), "{next}");
         }
     }
@@ -287,7 +287,7 @@ mod tests {
             "status": {"phase": "Paused", "failureReason": "why", "machines": [{"name": cordoned.name_any(), "phase": "InProgress", "cordoned": true}]},
         });
         let failed: TalosOperation = serde_json::from_value(failed).expect("an operation");
-        let mut inventory = alone(&cordoned);
+        let mut inventory = inventory_with_only(&cordoned);
         inventory.insert("x", failed.digest(Timestamp::MAX));
         let next = machine_view(&cordoned, &inventory, Timestamp::MAX).next;
         assert!(next.ends_with("ichor operation list"), "{next}");

@@ -19,7 +19,7 @@ pub use direct::direct_view;
 pub use history::last_operations;
 pub use machine::{ImageContent, machine_rows, machine_view, next_with_logs};
 pub use operation::operation_view;
-pub use vitals::{failing_service, vitals_rows};
+pub use vitals::{failing_service_hint, vitals_rows};
 
 use crate::actions::api::conditions::{find, if_true};
 use crate::actions::text::requester;

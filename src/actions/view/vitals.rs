@@ -15,7 +15,7 @@ pub fn vitals_rows(vitals: &Vitals, now: Timestamp) -> Vec<Row> {
         "cpu",
         format!("{:.0}% of {} CPUs", vitals.cpu_percent, load.cpus),
     ));
-    let memory = usage(load.memory, load.memory_available, binary_size);
+    let memory = usage(load.memory, load.memory_available, format_gibibytes);
     rows.push(row("memory", memory));
     let disks = vitals.disks.iter().map(|disk| {
         let usage = usage(disk.size, disk.available, size);
@@ -44,7 +44,7 @@ pub fn vitals_rows(vitals: &Vitals, now: Timestamp) -> Vec<Row> {
 
 /// Suggests the command that shows the log of the first failing service. `machine` holds the
 /// arguments that select the machine in that command.
-pub fn failing_service(vitals: &Vitals, machine: &str) -> Option<Step> {
+pub fn failing_service_hint(vitals: &Vitals, machine: &str) -> Option<Step> {
     let failing = vitals
         .services
         .iter()
@@ -67,7 +67,7 @@ fn service_label(service: &ServiceState) -> String {
 /// Formats an uptime, such as `3d 4h, since 2026-12-01 08:00 UTC`.
 fn uptime(boot: Timestamp, now: Timestamp) -> String {
     let minutes = now.duration_since(boot).as_mins().max(0);
-    let time = match (minutes / 1440, minutes / 60 % 24, minutes % 60) {
+    let time = match (minutes / (24 * 60), minutes / 60 % 24, minutes % 60) {
         (0, 0, minutes) => format!("{minutes}m"),
         (0, hours, minutes) => format!("{hours}h {minutes}m"),
         (days, hours, _) => format!("{days}d {hours}h"),
@@ -83,7 +83,7 @@ fn usage(total: u64, available: u64, in_units: fn(u64) -> String) -> String {
 }
 
 /// Formats a size in GiB, rounded down to one decimal place.
-fn binary_size(bytes: u64) -> String {
+fn format_gibibytes(bytes: u64) -> String {
     let tenths = (u128::from(bytes) * 10) >> 30;
     format!("{}.{} GiB", tenths / 10, tenths % 10)
 }

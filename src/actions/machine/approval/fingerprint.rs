@@ -1,20 +1,22 @@
-//! Reads fingerprints that a person types or pastes.
+//! Checks the fingerprint that a person copies from a machine's console. It identifies the
+//! certificate that the machine presents in maintenance mode.
 
 /// Minimum number of characters of a fingerprint that a person must type, which is 96 bits. Half as
 /// many would not be enough: a key whose fingerprint starts with 48 given bits can be computed
 /// within hours [compare-at-the-console].
-pub const TYPED: usize = 16;
+pub const MIN_TYPED_CHARS: usize = 16;
 
 /// Whether a person typed enough of the fingerprint to confirm it.
 pub fn confirms_fingerprint(typed: &str, fingerprint: &str) -> bool {
     let typed = without_quotes_and_spaces(typed);
-    typed.len() >= TYPED && fingerprint.starts_with(&typed)
+    typed.len() >= MIN_TYPED_CHARS && fingerprint.starts_with(&typed)
 }
 
 /// Parses a whole fingerprint: a SHA-256 in base64.
 pub fn fingerprint(text: &str) -> Result<String, String> {
     let text = without_quotes_and_spaces(text);
     let is_base64 = |byte: u8| byte.is_ascii_alphanumeric() || b"+/".contains(&byte);
+    // In base64, 32 bytes are 43 characters and one `=`.
     match text.strip_suffix('=') {
         Some(digits) if digits.len() == 43 && digits.bytes().all(is_base64) => Ok(text),
         _ => Err("must be the whole fingerprint: 44 characters that end with \"=\"".to_owned()),

@@ -43,6 +43,8 @@ mod tests {
         let retried = &["Ready", "Reconciling"][..];
         let stalled = &["Ready", "Stalled"][..];
         let waits = || Some(Joining::NeedsPerson);
+        // Columns: the condition types, the status of `Ready`, the reason, the observed generation,
+        // and the expected state.
         for (kinds, ready, reason, generation, want) in [
             (retried, "False", "Installing", 2, Some(Joining::InProgress)),
             (retried, "False", "ControlPlaneOverCap", 2, waits()),

@@ -8,7 +8,7 @@ mod rows;
 #[cfg(test)]
 mod tests;
 
-pub use fingerprint::{TYPED, confirms_fingerprint, fingerprint};
+pub use fingerprint::{MIN_TYPED_CHARS, confirms_fingerprint, fingerprint};
 pub use installation::{Additions, Installation, VolumeDisk};
 pub use joining::{Joining, joining};
 pub use plan::{Approval, ApprovalRequest, NotApprovable, describe as describe_disk, name_server};

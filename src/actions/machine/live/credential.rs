@@ -57,12 +57,13 @@ pub async fn read_access(
     require_inspect_verb(client, cluster).await?;
     let user = user_name(client).await?;
     let mut slot = keyring
-        .slot(&user, &cluster.uid().unwrap_or_default())
+        .lock_slot(&user, &cluster.uid().unwrap_or_default())
         .await;
     let (request, key) = match reusable_request(client, cluster, &slot).await? {
         Some(found) => found,
         None => create_request(client, cluster, &mut slot).await?,
     };
+    // Release the lock before the wait for the signature. Other calls can now reuse the request.
     drop(slot);
     let config = access::talosconfig(&wait_until_signed(client, request).await?, key)?;
     let ca = config.ca.as_bytes();
@@ -103,7 +104,7 @@ async fn reusable_request(
     cluster: &TalosCluster,
     slot: &Slot,
 ) -> anyhow::Result<Option<(TalosAccessRequest, PrivateKey)>> {
-    let Some((name, key)) = slot.last() else {
+    let Some((name, key)) = slot.last_request() else {
         return Ok(None);
     };
     let requests = Api::namespaced(client.clone(), &cluster.namespace().unwrap_or_default());
@@ -114,7 +115,8 @@ async fn reusable_request(
 }
 
 /// Whether a request has the Talos CA from which the cluster issues now. A request from before a CA
-/// rotation does not, so its client would not trust the machines.
+/// rotation does not, so its client would not trust the machines. The result is also true if the
+/// request is not signed yet, or if the CA was never rotated.
 fn has_current_ca(request: &TalosAccessRequest, cluster: &TalosCluster) -> bool {
     let Some(request_ca) = request
         .status
@@ -160,7 +162,7 @@ async fn create_request(
         request.spec.is_inspection(),
         "the CRD of TalosAccessRequest is from an earlier release; ask an administrator to apply the CRDs of this one"
     );
-    slot.keep(&request.name_any(), &key);
+    slot.save_request(&request.name_any(), &key);
     Ok((request, key))
 }
 

@@ -37,7 +37,7 @@ impl Keyring {
     }
 
     /// Locks the entry for a user and a cluster, and loads its file if there is one.
-    pub(super) async fn slot(&self, user: &str, cluster_uid: &str) -> Slot {
+    pub(super) async fn lock_slot(&self, user: &str, cluster_uid: &str) -> Slot {
         let name = format!("inspect-{:.32}.key", hash(&format!("{cluster_uid} {user}")));
         let file = self.folder.as_ref().map(|folder| folder.join(&name));
         let slot = {
@@ -54,13 +54,13 @@ impl Keyring {
 
 impl Slot {
     /// Returns the name of the last request, and its key.
-    pub(super) fn last(&self) -> Option<(&str, PrivateKey)> {
+    pub(super) fn last_request(&self) -> Option<(&str, PrivateKey)> {
         let (request, key) = self.text.split_once('\n')?;
         Some((request, PrivateKey::from_pem(key).ok()?))
     }
 
     /// Stores the name of a new request, and its key.
-    pub(super) fn keep(&mut self, request: &str, key: &PrivateKey) {
+    pub(super) fn save_request(&mut self, request: &str, key: &PrivateKey) {
         *self.text = format!("{request}\n{}", key.pem());
         if let Some(file) = &self.file {
             // A failed write is harmless: the next command then creates another request.

@@ -11,9 +11,9 @@ use std::time::Duration;
 /// The name of the kernel's log.
 pub const KERNEL: &str = "kernel";
 /// Maximum number of bytes to keep from the end of the kernel's log. A machine may send any amount.
-const PAST_MAX_BYTES: usize = 1 << 20;
+const KERNEL_HISTORY_MAX_BYTES: usize = 1 << 20;
 /// Time limit for reading the past lines of the kernel's log.
-const PAST_TIMEOUT: Duration = Duration::from_mins(1);
+const KERNEL_HISTORY_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Lists the logs of a machine, with the kernel's log first. Names with hidden characters are left
 /// out.
@@ -31,7 +31,8 @@ pub struct LogReader {
     past: Vec<String>,
     /// The stream from Talos, or `None` if there is nothing more to read.
     log: Option<Log>,
-    lines: LogLines,
+    /// Splits the chunks of the stream into lines.
+    splitter: LogLines,
 }
 
 impl LogReader {
@@ -52,27 +53,33 @@ impl LogReader {
                 visible(name),
                 names.join(", ")
             );
-            return Ok(Self::of(Some(connection.service_log(name, tail, follow))));
+            return Ok(Self::from_stream(Some(
+                connection.service_log(name, tail, follow),
+            )));
         }
         let Some(tail) = tail else {
-            return Ok(Self::of(Some(connection.kernel_log(true, follow))));
+            return Ok(Self::from_stream(Some(connection.kernel_log(true, follow))));
         };
-        // Talos sends either the whole past of the kernel's log or none of it. So read the whole
-        // past and keep its end, and then follow new lines with a second call.
-        let whole = Self::of(Some(connection.kernel_log(true, false)));
-        let past =
-            tokio::time::timeout(PAST_TIMEOUT, whole.last_lines(usize::try_from(tail)?)).await;
+        // Talos sends either all earlier lines of the kernel's log or none. The first call reads
+        // all of them without following, and only the last `tail` lines are kept. A second call
+        // then follows the new lines.
+        let whole = Self::from_stream(Some(connection.kernel_log(true, false)));
+        let past = tokio::time::timeout(
+            KERNEL_HISTORY_TIMEOUT,
+            whole.last_lines(usize::try_from(tail)?),
+        )
+        .await;
         Ok(Self {
             past: past.context("the log of the kernel does not end")??,
-            ..Self::of(follow.then(|| connection.kernel_log(false, true)))
+            ..Self::from_stream(follow.then(|| connection.kernel_log(false, true)))
         })
     }
 
-    fn of(log: Option<Log>) -> Self {
+    fn from_stream(log: Option<Log>) -> Self {
         Self {
             past: Vec::new(),
             log,
-            lines: LogLines::default(),
+            splitter: LogLines::default(),
         }
     }
 
@@ -83,7 +90,7 @@ impl LogReader {
         while let Some(lines) = self.lines().await? {
             bytes += lines.iter().map(String::len).sum::<usize>();
             kept.extend(lines);
-            while kept.len() > count || bytes > PAST_MAX_BYTES {
+            while kept.len() > count || bytes > KERNEL_HISTORY_MAX_BYTES {
                 bytes -= kept.pop_front().map_or(0, |line| line.len());
             }
         }
@@ -100,9 +107,9 @@ impl LogReader {
             return Ok(None);
         };
         if let Some(chunk) = log.chunk().await? {
-            return Ok(Some(self.lines.push(&chunk)));
+            return Ok(Some(self.splitter.push(&chunk)));
         }
         self.log = None;
-        Ok(self.lines.finish().map(|line| vec![line]))
+        Ok(self.splitter.finish().map(|line| vec![line]))
     }
 }

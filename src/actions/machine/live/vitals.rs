@@ -33,23 +33,27 @@ pub struct Vitals {
 /// Reads the vitals of one machine repeatedly.
 pub struct Monitor {
     connection: Connection,
-    last: Load,
+    /// The previous reading, from which the CPU use is computed.
+    previous_load: Load,
 }
 
 impl Monitor {
     /// Takes the first reading of the CPU counters, and waits long enough for the next reading to
     /// show the CPU use.
     pub async fn start(connection: Connection) -> Result<Self, ConfigError> {
-        let last = connection.load().await?;
+        let previous_load = connection.load().await?;
         tokio::time::sleep(FIRST_SAMPLE_INTERVAL).await;
-        Ok(Self { connection, last })
+        Ok(Self {
+            connection,
+            previous_load,
+        })
     }
 
     /// Reads the vitals. Only the load is required, because an unhealthy machine may fail other
     /// calls, such as listing its mounts. Those failures are reported in [`Vitals::missing`].
     pub async fn read(&mut self) -> Result<Vitals, ConfigError> {
         let load = self.connection.load().await?;
-        let before = std::mem::replace(&mut self.last, load);
+        let before = std::mem::replace(&mut self.previous_load, load);
         let mut missing = Vec::new();
         let mut services = list_or_report(
             self.connection.service_states().await,
@@ -67,7 +71,7 @@ impl Monitor {
             load,
             cpu_percent: cpu_percent(&before, &load),
             services: services.iter().map(sanitize_service).collect(),
-            disks: disks(mounts),
+            disks: own_disks(mounts),
             diagnostics: diagnostics.iter().map(sanitize_diagnostic).collect(),
             missing,
         })
@@ -133,7 +137,7 @@ fn sanitize_diagnostic(diagnostic: &Diagnostic) -> Diagnostic {
 
 /// Returns one mount for each of the machine's own disks, with EPHEMERAL first. Volumes of Pods are
 /// left out. So are loop devices, which hold images and are always full.
-fn disks(mut mounts: Vec<Mount>) -> Vec<Mount> {
+fn own_disks(mut mounts: Vec<Mount>) -> Vec<Mount> {
     mounts.retain(|mount| {
         let is_disk = mount.device.starts_with("/dev/") && !mount.device.starts_with("/dev/loop");
         let is_of_pod = mount.path.starts_with("/var/lib/kubelet/");
@@ -180,7 +184,7 @@ mod tests {
             size: 10,
             available: 5,
         });
-        let paths: Vec<_> = disks(mounts.into())
+        let paths: Vec<_> = own_disks(mounts.into())
             .into_iter()
             .map(|mount| mount.path)
             .collect();
@@ -194,6 +198,7 @@ mod tests {
             idle_seconds,
             ..Load::default()
         };
+        // Columns: busy and idle seconds at the second reading, and the expected percentage.
         for (busy, idle, want) in [
             (11.0, 13.0, "25"),
             (10.0, 10.0, "0"),
@@ -207,6 +212,7 @@ mod tests {
 
     #[test]
     fn a_service_that_waits_or_has_finished_is_not_failing() {
+        // Columns: the state, the health, the last event, and whether the service is failing.
         for (state, healthy, event, want) in [
             ("Running", Some(true), "", false),
             ("Running", None, "", false),

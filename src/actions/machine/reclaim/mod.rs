@@ -1,4 +1,5 @@
-//! Reclaims a machine with the permissions of the user (record 0136).
+//! Reclaims a machine with the permissions of the user: wipes a machine that still has the
+//! configuration of a cluster, so that it can be approved anew (record 0136).
 //!
 //! The caller creates a MachineReclaim with [`start()`], follows it, and asks [`next`] what to do
 //! after each change. After the inspection, a person types the [`Consent`]. At the end, the caller
@@ -11,5 +12,5 @@ mod state;
 
 pub use consent::{Consent, confirm_reclaim, is_cluster_name, is_uuid, preamble};
 pub use request::ReclaimRequest;
-pub use start::{Started, resume, start};
+pub use start::{Started, read_existing, start};
 pub use state::{Next, next, objection, returned_address};

@@ -17,7 +17,7 @@ pub struct Started {
     /// The Secret that holds the request's talosconfig, if one was stored.
     pub secret: Option<StoredSecret>,
     /// Why the request could not be made the owner of the Secret.
-    pub not_owned: Option<ActionError>,
+    pub set_owner_error: Option<ActionError>,
 }
 
 /// Creates a MachineReclaim with a random name.
@@ -42,6 +42,7 @@ pub async fn start(
         secret = Some(stored);
     }
     wanted.name = Some(random_name(NAME_PREFIX));
+    // The name is random, so any request with that name was created by this call.
     let request = match creation::create(client, &wanted.build(namespace), |_| true, caller).await {
         Ok(request) => request,
         Err(mut failure) => {
@@ -53,24 +54,31 @@ pub async fn start(
             return Err(failure);
         }
     };
-    let not_owned = match &secret {
-        Some(secret) => caller.answer(secret.set_owner(&request)).await.err(),
+    let set_owner_error = match &secret {
+        Some(secret) => caller
+            .await_response(secret.set_owner(&request))
+            .await
+            .err(),
         None => None,
     };
     Ok(Started {
         request,
         secret,
-        not_owned,
+        set_owner_error,
     })
 }
 
 /// Reads an existing request.
-pub async fn resume(client: &Client, namespace: &str, name: &str) -> Result<Started, ActionError> {
+pub async fn read_existing(
+    client: &Client,
+    namespace: &str,
+    name: &str,
+) -> Result<Started, ActionError> {
     let requests: Api<MachineReclaim> = Api::namespaced(client.clone(), namespace);
     let request = bounded("reading the request", requests.get(name)).await?;
     Ok(Started {
         secret: StoredSecret::of(client, &request),
         request,
-        not_owned: None,
+        set_owner_error: None,
     })
 }

@@ -1,5 +1,8 @@
-//! Assesses each kind of object, and reduces it to the digest that the overview needs. These
-//! functions are pure.
+//! Prepares objects for the overview that `ichor status` and the web UI show. These functions are
+//! pure.
+//!
+//! An assessment says how healthy an object is, and why. A digest is the small part of an object
+//! that the overview keeps in memory. The agenda lists upcoming work.
 
 use crate::actions::api::conditions::{find, if_true};
 use crate::actions::machine::reclaim;
@@ -70,7 +73,7 @@ impl Assessed for TalosOperation {
             let parts: Vec<_> = parts.into_iter().filter(|part| !part.is_empty()).collect();
             assessment.message = parts.join(". ");
         }
-        let item = item(
+        let item = overview_item(
             self,
             &self.spec.cluster_ref.name,
             operation::title(self),
@@ -93,7 +96,7 @@ impl Assessed for TalosEtcdBackup {
 
     fn digest(&self, _: Timestamp) -> Digest {
         let subject = format!("Backup {}", self.name_any());
-        Digest::Other(item(
+        Digest::Other(overview_item(
             self,
             &self.spec.cluster_ref.name,
             subject,
@@ -116,12 +119,12 @@ impl Assessed for MachineReclaim {
             .as_ref()
             .map_or("", |cluster| &cluster.name);
         let subject = format!("Reset of {}", self.spec.address);
-        let mut item = item(self, cluster, subject, assess_reclaim(self));
+        let mut item = overview_item(self, cluster, subject, assess_reclaim(self));
         match reclaim::next(self) {
             reclaim::Next::Wait | reclaim::Next::Ask => {
                 Digest::Reclaim(item, self.spec.address.clone())
             }
-            // An ended request cannot be continued, and is kept only as a record.
+            // An ended request cannot be continued, so it needs no attention even if it has failed.
             reclaim::Next::End(_) => {
                 item.assessment.level = Level::Inactive;
                 Digest::Other(item)
@@ -135,7 +138,7 @@ impl Assessed for TalosConfigPatch {
 
     fn digest(&self, _: Timestamp) -> Digest {
         let subject = format!("Patch {}", self.name_any());
-        let item = item(
+        let item = overview_item(
             self,
             &self.spec.cluster_ref.name,
             subject,
@@ -156,12 +159,22 @@ impl Assessed for TalosAccessRequest {
         let user = access::requester(self);
         let role = self.spec.role.as_str();
         let subject = format!("Request of {user} for {role}");
-        Digest::Other(item(self, &self.spec.cluster_ref.name, subject, assessment))
+        Digest::Other(overview_item(
+            self,
+            &self.spec.cluster_ref.name,
+            subject,
+            assessment,
+        ))
     }
 }
 
 /// Returns the item of the overview for one object.
-fn item<K: Assessed>(object: &K, cluster: &str, subject: String, assessment: Assessment) -> Item {
+fn overview_item<K: Assessed>(
+    object: &K,
+    cluster: &str,
+    subject: String,
+    assessment: Assessment,
+) -> Item {
     Item {
         kind: K::KIND,
         names: vec![object.name_any()],
@@ -173,7 +186,7 @@ fn item<K: Assessed>(object: &K, cluster: &str, subject: String, assessment: Ass
 
 /// Returns an inventory that has only this machine.
 #[cfg(test)]
-pub fn alone(machine: &TalosMachine) -> ichor_core::overview::Inventory {
+pub fn inventory_with_only(machine: &TalosMachine) -> ichor_core::overview::Inventory {
     let mut inventory =
         ichor_core::overview::Inventory::new(Assessment::new(Level::Working, "Running", ""));
     inventory.insert(
@@ -232,8 +245,8 @@ pub fn assess_backup(backup: &TalosEtcdBackup) -> Assessment {
         return Assessment::unreported();
     };
     if ready.status != "True" {
-        let waits = ready.reason == reason::OPERATION_IN_PROGRESS;
-        let level = if waits {
+        let waits_for_operation = ready.reason == reason::OPERATION_IN_PROGRESS;
+        let level = if waits_for_operation {
             Level::InProgress
         } else {
             Level::Broken
@@ -268,17 +281,18 @@ pub fn assess_reclaim(request: &MachineReclaim) -> Assessment {
     };
     // Before the inspection, these waits have no time limit, so they need the user
     // [waits-ask-for-help]. The message of the condition says what to do.
-    let unlimited = [
+    let reasons_without_time_limit = [
         cause::CLUSTER_NOT_FOUND,
         cause::COPIED,
         cause::CREDENTIAL_UNAVAILABLE,
         cause::SECRETS_BUNDLE_UNAVAILABLE,
         cause::UNREACHABLE,
     ];
-    let endless = waiting
-        .filter(|wait| status.inspection.is_none() && unlimited.contains(&wait.reason.as_str()));
+    let endless_wait = waiting.filter(|wait| {
+        status.inspection.is_none() && reasons_without_time_limit.contains(&wait.reason.as_str())
+    });
     if level == Level::InProgress
-        && let Some(wait) = endless.or(if_true(&status.conditions, OVERDUE))
+        && let Some(wait) = endless_wait.or(if_true(&status.conditions, OVERDUE))
     {
         return Assessment::new(Level::Waiting, &wait.reason, &wait.message);
     }

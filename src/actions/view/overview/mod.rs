@@ -4,10 +4,11 @@ mod digest;
 mod read;
 
 #[cfg(test)]
-pub use digest::alone;
+pub use digest::inventory_with_only;
 pub use digest::{
     Assessed, assess_access, assess_backup, assess_operation, assess_patch, assess_reclaim,
 };
 pub use read::{
-    awaited_command, of_kind, of_machine, of_namespace, of_one_cluster, read_installation,
+    awaited_command_hint, inventory_for_cluster, inventory_for_kind, inventory_for_machine,
+    inventory_for_namespace, read_installation,
 };

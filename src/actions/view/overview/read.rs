@@ -1,4 +1,5 @@
-//! Fills an inventory from the API server, with one-off reads instead of watches.
+//! Reads objects from the API server into an [`Inventory`], from which the states of clusters and
+//! machines are derived. It uses one-off reads instead of watches.
 
 use super::Assessed;
 use crate::actions::api::error::{ActionError, bounded};
@@ -65,7 +66,10 @@ fn server_time(headers: &http::HeaderMap) -> Option<Timestamp> {
 }
 
 /// Returns an inventory with one machine, and the objects that its state depends on.
-pub async fn of_machine(client: &Client, machine: &TalosMachine) -> Result<Inventory, ActionError> {
+pub async fn inventory_for_machine(
+    client: &Client,
+    machine: &TalosMachine,
+) -> Result<Inventory, ActionError> {
     let namespace = machine.namespace().unwrap_or_default();
     let mut reader = Reader::new(client, &namespace).await;
     if let Some(cluster) = &machine.spec.cluster_ref {
@@ -95,7 +99,7 @@ pub async fn of_machine(client: &Client, machine: &TalosMachine) -> Result<Inven
 
 /// Returns an inventory with one cluster, its machines, and the objects that their states depend
 /// on.
-pub async fn of_one_cluster(
+pub async fn inventory_for_cluster(
     client: &Client,
     cluster: &TalosCluster,
     machines: &[Parsed<TalosMachine>],
@@ -114,16 +118,18 @@ pub async fn of_one_cluster(
     for machine in machines {
         reader.insert(machine.object());
     }
-    let taken = machines.iter().filter_map(|machine| taken_address(machine));
+    let machine_addresses = machines
+        .iter()
+        .filter_map(|machine| cluster_and_address(machine));
     reader
-        .add_orphans(&[cluster.name_any()], &taken.collect())
+        .add_orphans(&[cluster.name_any()], &machine_addresses.collect())
         .await?;
     Ok(reader.inventory)
 }
 
 /// Returns an inventory with the objects of a kind that match a field selector, and the objects
 /// that their states depend on.
-pub async fn of_kind<K: Assessed + Namespaced>(
+pub async fn inventory_for_kind<K: Assessed + Namespaced>(
     client: &Client,
     namespace: &str,
     selector: &ListParams,
@@ -143,7 +149,10 @@ pub async fn of_kind<K: Assessed + Namespaced>(
 }
 
 /// Returns an inventory with all objects.
-pub async fn of_namespace(client: &Client, namespace: &str) -> Result<Inventory, ActionError> {
+pub async fn inventory_for_namespace(
+    client: &Client,
+    namespace: &str,
+) -> Result<Inventory, ActionError> {
     let mut reader = Reader::new(client, namespace).await;
     let all = &ListParams::default();
     reader.add::<TalosOperation>(all).await?;
@@ -153,20 +162,22 @@ pub async fn of_namespace(client: &Client, namespace: &str) -> Result<Inventory,
             clusters.push(cluster.name_any());
         })
         .await?;
-    let mut taken = HashSet::new();
+    let mut machine_addresses = HashSet::new();
     reader
-        .add_and_visit(all, |machine| taken.extend(taken_address(machine)))
+        .add_and_visit(all, |machine| {
+            machine_addresses.extend(cluster_and_address(machine));
+        })
         .await?;
     reader.add::<TalosEtcdBackup>(all).await?;
     reader.add::<MachineReclaim>(all).await?;
     reader.add::<TalosConfigPatch>(all).await?;
     reader.add::<TalosAccessRequest>(all).await?;
-    reader.add_orphans(&clusters, &taken).await?;
+    reader.add_orphans(&clusters, &machine_addresses).await?;
     Ok(reader.inventory)
 }
 
 /// Returns the cluster and the address of a machine that is not rejected.
-fn taken_address(machine: &TalosMachine) -> Option<(String, NodeAddress)> {
+fn cluster_and_address(machine: &TalosMachine) -> Option<(String, NodeAddress)> {
     let cluster = machine.spec.cluster_ref.as_ref()?.name.clone();
     let address = machine.dial_endpoint()?.parse().ok()?;
     (machine.spec.approval != Approval::Rejected).then_some((cluster, address))
@@ -174,8 +185,12 @@ fn taken_address(machine: &TalosMachine) -> Option<(String, NodeAddress)> {
 
 /// Returns advice if a cluster waits for the user to run `resume`, `confirm` or `accept`. A failed
 /// read returns `None`, because the advice is optional.
-pub async fn awaited_command(client: &Client, namespace: &str, cluster: &str) -> Option<String> {
-    let inventory = of_kind::<TalosMachine>(client, namespace, &of_cluster(cluster))
+pub async fn awaited_command_hint(
+    client: &Client,
+    namespace: &str,
+    cluster: &str,
+) -> Option<String> {
+    let inventory = inventory_for_kind::<TalosMachine>(client, namespace, &of_cluster(cluster))
         .await
         .ok()?;
     let mut items = inventory.items(clock::now());
@@ -219,16 +234,17 @@ impl<'a> Reader<'a> {
         object.add_work(&mut self.inventory.agenda);
     }
 
-    /// Adds the orphans that discovery has reported for these clusters. `taken` has the cluster and
-    /// the address of each TalosMachine. Those addresses are no longer orphans, and are left out.
+    /// Adds the orphans that discovery has reported for these clusters. An orphan belongs to a
+    /// cluster, but has no TalosMachine. `machine_addresses` has the cluster and the address of
+    /// each TalosMachine, and those addresses are left out.
     async fn add_orphans(
         &mut self,
         clusters: &[String],
-        taken: &HashSet<(String, NodeAddress)>,
+        machine_addresses: &HashSet<(String, NodeAddress)>,
     ) -> Result<(), ActionError> {
         let events: Api<Event> = Api::namespaced(self.client.clone(), self.namespace);
-        let findings = ListParams::default().fields("involvedObject.kind=TalosCluster");
-        let events = match bounded("reading the Events", events.list(&findings)).await {
+        let about_clusters = ListParams::default().fields("involvedObject.kind=TalosCluster");
+        let events = match bounded("reading the Events", events.list(&about_clusters)).await {
             Err(error) if error.is_forbidden() => Vec::new(),
             listed => listed?.items,
         };
@@ -237,7 +253,7 @@ impl<'a> Reader<'a> {
                 .iter()
                 .filter(|event| event.involved_object.name.as_ref() == Some(cluster));
             let mut orphans = discovery::addresses(own, Reason::Orphan);
-            orphans.retain(|address| !taken.contains(&(cluster.clone(), *address)));
+            orphans.retain(|address| !machine_addresses.contains(&(cluster.clone(), *address)));
             self.inventory
                 .set_orphans(cluster, orphans.iter().map(ToString::to_string).collect());
         }

@@ -18,7 +18,7 @@ use std::time::Duration;
 
 impl Plan {
     /// Creates a plan with one paragraph, which the user confirms by typing the cluster's name.
-    fn cluster(operation: TalosOperation, text: String, action: &str) -> Self {
+    fn confirmed_by_cluster_name(operation: TalosOperation, text: String, action: &str) -> Self {
         Self {
             questions: vec![Question::name(&operation.spec.cluster_ref.name, action)],
             operation,
@@ -33,9 +33,9 @@ impl Plan {
         let name = &operation.spec.cluster_ref.name;
         let text = format!(
             "Ichor reboots machines of cluster {name} in this order. A batch starts when the one before it is back{}.",
-            gates_clause(cluster)
+            windows_and_checks_clause(cluster)
         );
-        Self::cluster(operation, text, "reboot them")
+        Self::confirmed_by_cluster_name(operation, text, "reboot them")
     }
 
     /// Builds and describes the shutdown of a cluster with these machines (record 0067).
@@ -78,7 +78,7 @@ impl Plan {
             stages: [MachineRole::Worker, MachineRole::ControlPlane]
                 .map(of_role)
                 .into(),
-            ..Self::cluster(operation, text, "shut it down")
+            ..Self::confirmed_by_cluster_name(operation, text, "shut it down")
         }
     }
 
@@ -89,12 +89,12 @@ impl Plan {
         snapshot: Option<&str>,
         identity: Option<&str>,
     ) -> Result<Self, String> {
-        let listed = ichor_core::backup::select_snapshot(backup, snapshot)?;
-        let name = listed
+        let selected = ichor_core::backup::select_snapshot(backup, snapshot)?;
+        let name = selected
             .map(|entry| entry.name.as_str())
             .or(snapshot)
             .ok_or("the backup lists no snapshot; ichor backup list says why")?;
-        if identity.is_none() && listed.is_some_and(|entry| entry.encrypted) {
+        if identity.is_none() && selected.is_some_and(|entry| entry.encrypted) {
             return Err(
                 "the snapshot is encrypted, so the restore needs an identity of age".to_owned(),
             );
@@ -104,7 +104,7 @@ impl Plan {
         let operation = new_restore(cluster, &namespace, (&backup.name_any(), name), identity);
         Ok(Self::restore(
             operation,
-            listed.and_then(|entry| Some(entry.taken_at.as_ref()?.0)),
+            selected.and_then(|entry| Some(entry.taken_at.as_ref()?.0)),
         ))
     }
 
@@ -122,7 +122,7 @@ impl Plan {
                 .strftime("%Y-%m-%d %H:%M UTC")
                 .to_string())
         );
-        Self::cluster(operation, text, "restore it")
+        Self::confirmed_by_cluster_name(operation, text, "restore it")
     }
 
     /// Builds and describes a defragmentation of etcd. With `now`, or when etcd is full, the
@@ -145,29 +145,31 @@ impl Plan {
     /// Describes the operation of a [`crate::actions::operation::ClusterRequest`].
     pub fn of_cluster(operation: TalosOperation, cluster: &TalosCluster) -> Self {
         let (text, action) = match Request::of(&operation.spec) {
-            Request::TalosUpgrade(block) if block.downgrade == Some(true) => {
-                (describe_talos_upgrade(cluster, block), "downgrade them")
+            Request::TalosUpgrade(request) if request.downgrade == Some(true) => {
+                (describe_talos_upgrade(cluster, request), "downgrade them")
             }
-            Request::TalosUpgrade(block) => {
-                (describe_talos_upgrade(cluster, block), "upgrade them")
+            Request::TalosUpgrade(request) => {
+                (describe_talos_upgrade(cluster, request), "upgrade them")
             }
-            Request::KubernetesUpgrade(block) => (
-                describe_kubernetes_upgrade(cluster, &block.version),
+            Request::KubernetesUpgrade(request) => (
+                describe_kubernetes_upgrade(cluster, &request.version),
                 "upgrade it",
             ),
-            Request::CiliumUpgrade(block) => (
-                describe_cilium_upgrade(cluster, &block.version),
+            Request::CiliumUpgrade(request) => (
+                describe_cilium_upgrade(cluster, &request.version),
                 "upgrade it",
             ),
-            Request::ApplyManifests(block) => {
-                let prunes = block.is_some_and(|block| !block.prune.is_empty());
+            Request::ApplyManifests(request) => {
+                let prunes = request.is_some_and(|request| !request.prune.is_empty());
                 (describe_manifests(cluster, prunes), "change these objects")
             }
             Request::EtcdDefragment(_) => (
                 describe_defragmentation(&operation, cluster),
                 "defragment its etcd",
             ),
-            Request::CaRotation(block) => (describe_ca_rotation(block, cluster), "rotate its CAs"),
+            Request::CaRotation(request) => {
+                (describe_ca_rotation(request, cluster), "rotate its CAs")
+            }
             Request::RollingReboot(_) => return Self::reboot(operation, cluster),
             // These kinds have their own constructors, because their plans need more than the
             // cluster.
@@ -177,12 +179,12 @@ impl Plan {
             | Request::Shutdown(_)
             | Request::Incomplete(_) => (String::new(), "start it"),
         };
-        Self::cluster(operation, text, action)
+        Self::confirmed_by_cluster_name(operation, text, action)
     }
 }
 
 /// Validates a version that a user has typed, and adds the leading `v` if it is missing.
-pub fn version(text: &str) -> Result<String, String> {
+pub fn parse_version(text: &str) -> Result<String, String> {
     let version = format!("v{}", text.trim().trim_start_matches('v'));
     if Minor::of(&version).is_some() {
         return Ok(version);
@@ -197,7 +199,7 @@ pub fn version(text: &str) -> Result<String, String> {
 }
 
 /// Returns the names of the objects that are no longer in the bootstrap manifests.
-pub fn obsolete(cluster: &TalosCluster) -> Vec<String> {
+pub fn obsolete_objects(cluster: &TalosCluster) -> Vec<String> {
     let objects = cluster.status.iter().flat_map(|status| &status.manifests);
     let obsolete = objects.filter(|object| object.state == ManifestState::Obsolete);
     obsolete.map(|object| object.name.clone()).collect()
@@ -205,7 +207,7 @@ pub fn obsolete(cluster: &TalosCluster) -> Vec<String> {
 
 /// Returns a clause that names the cluster's maintenance windows and health checks, which a batch
 /// also waits for. It is empty if the cluster has neither.
-fn gates_clause(cluster: &TalosCluster) -> &'static str {
+fn windows_and_checks_clause(cluster: &TalosCluster) -> &'static str {
     let spec = &cluster.spec;
     match (
         spec.maintenance_windows.is_empty(),
@@ -220,8 +222,8 @@ fn gates_clause(cluster: &TalosCluster) -> &'static str {
     }
 }
 
-fn describe_talos_upgrade(cluster: &TalosCluster, block: &TalosUpgrade) -> String {
-    let verb = if block.downgrade == Some(true) {
+fn describe_talos_upgrade(cluster: &TalosCluster, request: &TalosUpgrade) -> String {
+    let verb = if request.downgrade == Some(true) {
         "downgrades"
     } else {
         "upgrades"
@@ -229,9 +231,9 @@ fn describe_talos_upgrade(cluster: &TalosCluster, block: &TalosUpgrade) -> Strin
     format!(
         "Ichor {verb} machines of cluster {} to Talos {} in this order. A batch starts when the one before it is back{}.{}",
         cluster.name_any(),
-        block.version,
-        gates_clause(cluster),
-        spec_change(&cluster.spec, block)
+        request.version,
+        windows_and_checks_clause(cluster),
+        spec_edit_advice(&cluster.spec, request)
     )
 }
 
@@ -251,7 +253,7 @@ fn describe_kubernetes_upgrade(cluster: &TalosCluster, version: &str) -> String 
         "Ichor upgrades cluster {} to Kubernetes {version} in this order, without a drain or a reboot. A batch starts when the one before it is \
          healthy{}.{}",
         cluster.name_any(),
-        gates_clause(cluster),
+        windows_and_checks_clause(cluster),
         if cluster.spec.kubernetes_version == version {
             ""
         } else {
@@ -303,7 +305,7 @@ fn describe_defragmentation(operation: &TalosOperation, cluster: &TalosCluster) 
     let start = match Request::of(&operation.spec).kind().start {
         Start::AtOnce if cluster.spec.maintenance_windows.is_empty() => "at once".to_owned(),
         Start::AtOnce => "at once, also outside a maintenance window".to_owned(),
-        Start::Gated => format!("as soon as it can{}", gates_clause(cluster)),
+        Start::Gated => format!("as soon as it can{}", windows_and_checks_clause(cluster)),
     };
     format!(
         "Ichor defragments the members of etcd of cluster {} in this order, after a snapshot if the cluster has a backup. A member does not respond \
@@ -312,9 +314,9 @@ fn describe_defragmentation(operation: &TalosOperation, cluster: &TalosCluster) 
     )
 }
 
-fn describe_ca_rotation(block: &CaRotation, cluster: &TalosCluster) -> String {
-    let names: Vec<_> = block.cas().map(|ca| format!("the {ca}")).collect();
-    let consequences = block.cas().map(|ca| match ca {
+fn describe_ca_rotation(request: &CaRotation, cluster: &TalosCluster) -> String {
+    let names: Vec<_> = request.cas().map(|ca| format!("the {ca}")).collect();
+    let consequences = request.cas().map(|ca| match ca {
         ClusterCa::Talos => "Every talosconfig of the cluster STOPS WORKING, also those from access requests.",
         ClusterCa::Kubernetes => {
             "Every kubeconfig of the cluster STOPS WORKING. Kubelets and API servers restart three times. From the second pass, a Pod reaches \
@@ -332,7 +334,7 @@ fn describe_ca_rotation(block: &CaRotation, cluster: &TalosCluster) -> String {
 
 /// Tells the user what to change in the specs after a Talos upgrade. An operation never changes a
 /// spec itself, because the spec may come from Git.
-fn spec_change(spec: &TalosClusterSpec, upgrade: &TalosUpgrade) -> String {
+fn spec_edit_advice(spec: &TalosClusterSpec, upgrade: &TalosUpgrade) -> String {
     // The image is only for some machines. Naming it in the TalosCluster would request it for all
     // other machines, too [keep-what-runs].
     if upgrade.image.is_some() && upgrade.target.is_some() {
@@ -384,7 +386,7 @@ mod tests {
             (json!({"machines": ["pi"]}), "TalosMachines"),
         ] {
             let args = json!({"version": "v1.13.9", "image": "r.example/board", "target": target});
-            let text = spec_change(&spec, &serde_json::from_value(args).expect("an upgrade"));
+            let text = spec_edit_advice(&spec, &serde_json::from_value(args).expect("an upgrade"));
             assert!(text.ends_with(&format!("{want}.")), "{text}");
         }
     }

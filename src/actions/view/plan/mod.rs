@@ -3,7 +3,7 @@
 mod cluster;
 mod node;
 
-pub use cluster::{obsolete, version};
+pub use cluster::{obsolete_objects, parse_version};
 
 use crate::actions::text::rows::Row;
 use ichor_crds::TalosOperation;
@@ -27,7 +27,7 @@ pub struct Plan {
 impl Plan {
     /// Drops the questions if the person has already agreed.
     #[must_use]
-    pub fn unless(mut self, agreed: bool) -> Self {
+    pub fn without_questions_if(mut self, agreed: bool) -> Self {
         if agreed {
             self.questions.clear();
         }

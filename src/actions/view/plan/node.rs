@@ -104,21 +104,26 @@ fn describe(effect: Effect, request: &NodeRequest<'_>) -> Vec<String> {
              lost, and so will separate partitions ETCD, KUBELET, CRI and LOG. A control plane leaves etcd first."
         }
     };
-    let forced =
+    let force_warning =
         "With --force, this happens even if etcd loses its quorum or its last control plane.";
-    let order = if request.unreachable {
+    let replacement_order = if request.unreachable {
         "The new control plane joins afterwards, because etcd admits no member while one is down."
     } else {
         "Before that, it waits until the new control plane votes in etcd and is healthy."
     };
-    let order = (effect == Effect::Replace).then_some(order);
+    let replacement_order = (effect == Effect::Replace).then_some(replacement_order);
     let keeps_data = matches!(effect, Effect::Reboot | Effect::PowerOff);
-    let readable = (!keeps_data && !request.unreachable).then_some(MAY_BE_READ);
-    [Some(text), readable, order, request.force.then_some(forced)]
-        .into_iter()
-        .flatten()
-        .map(str::to_owned)
-        .collect()
+    let disk_warning = (!keeps_data && !request.unreachable).then_some(MAY_BE_READ);
+    [
+        Some(text),
+        disk_warning,
+        replacement_order,
+        request.force.then_some(force_warning),
+    ]
+    .into_iter()
+    .flatten()
+    .map(str::to_owned)
+    .collect()
 }
 
 /// Returns the questions that confirm the operation. The user may type the machine's own name, or
@@ -173,6 +178,7 @@ mod tests {
                 "identity": {"uuid": UUID}, "endpoint": "10.5.0.7"},
         });
         let machine = serde_json::from_value(machine).expect("a machine");
+        // The booleans are `force` and `unreachable`.
         for (request, words) in [
             (
                 request(OperationKind::Reboot, false, false),
@@ -209,7 +215,7 @@ mod tests {
         ] {
             let plan = Plan::node(
                 &machine,
-                &crate::actions::view::overview::alone(&machine),
+                &crate::actions::view::overview::inventory_with_only(&machine),
                 &request,
                 request.build("ichor-system"),
             )

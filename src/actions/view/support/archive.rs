@@ -10,6 +10,9 @@ use ichor_crds::text::escape_lines;
 use std::path::{Path, PathBuf};
 use tempfile::NamedTempFile;
 
+/// Maximum length of one path component in the archive.
+const FILE_NAME_MAX_CHARS: usize = 100;
+
 /// An archive that is being written. It is a temporary file that only its owner can read, and gets
 /// its final name in [`Archive::finish`].
 pub struct Archive {
@@ -61,14 +64,17 @@ impl Archive {
 
 /// Turns a name into a safe path component. The name may come from a machine, so it is untrusted.
 pub(super) fn file_name(name: &str) -> String {
-    let plain = |character: char| {
+    let make_safe = |character: char| {
         if character.is_ascii_alphanumeric() || character == '-' {
             character
         } else {
             '_'
         }
     };
-    name.chars().take(100).map(plain).collect()
+    name.chars()
+        .take(FILE_NAME_MAX_CHARS)
+        .map(make_safe)
+        .collect()
 }
 
 #[cfg(test)]

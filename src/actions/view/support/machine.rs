@@ -11,9 +11,9 @@ use ichor_crds::TalosMachine;
 use ichor_talos::Connection;
 
 /// Maximum size of a log, in bytes. Talos keeps about 1 MiB.
-const LOG_MAX: usize = 4 << 20;
+const LOG_MAX_BYTES: usize = 4 << 20;
 /// Maximum number of logs of a machine.
-const LOGS_MAX: usize = 64;
+const LOG_COUNT_MAX: usize = 64;
 /// The namespaces and types of the resources that help to find a fault.
 const RESOURCES: [(&str, &str); 17] = [
     ("runtime", "MachineStatuses.runtime.talos.dev"),
@@ -41,18 +41,21 @@ pub(super) type File = (String, Result<String, ConfigError>);
 /// Reads all files for a machine. Fails only if the connection fails; other errors are returned
 /// with their file.
 pub(super) async fn read(access: &ReadAccess, machine: &TalosMachine) -> anyhow::Result<Vec<File>> {
-    let connection = access.connect(machine, &live::dialer(true)).await?;
-    let mut files = vec![("summary.txt".to_owned(), summary(&connection).await)];
+    let allow_local_addresses = true;
+    let connection = access
+        .connect(machine, &live::dialer(allow_local_addresses))
+        .await?;
+    let mut files = vec![("summary.txt".to_owned(), read_summary(&connection).await)];
     for (namespace, kind) in RESOURCES {
-        let text = resources(&connection, namespace, kind).await;
+        let text = read_resources(&connection, namespace, kind).await;
         files.push((format!("resources/{kind}.yaml"), text));
     }
     match live::log_names(&connection).await {
         Ok(names) => {
-            for name in names.iter().take(LOGS_MAX) {
+            for name in names.iter().take(LOG_COUNT_MAX) {
                 files.push((
                     format!("logs/{}.log", file_name(name)),
-                    log(&connection, name).await,
+                    read_log(&connection, name).await,
                 ));
             }
         }
@@ -61,7 +64,7 @@ pub(super) async fn read(access: &ReadAccess, machine: &TalosMachine) -> anyhow:
     Ok(files)
 }
 
-async fn summary(connection: &Connection) -> Result<String, ConfigError> {
+async fn read_summary(connection: &Connection) -> Result<String, ConfigError> {
     let vitals = Monitor::start(connection.clone()).await?.read().await?;
     let lines: Vec<_> = vitals_rows(&vitals, clock::now())
         .iter()
@@ -70,7 +73,7 @@ async fn summary(connection: &Connection) -> Result<String, ConfigError> {
     Ok(lines.join("\n") + "\n")
 }
 
-async fn resources(
+async fn read_resources(
     connection: &Connection,
     namespace: &'static str,
     kind: &'static str,
@@ -85,15 +88,16 @@ async fn resources(
 
 /// Reads a log without escaping it or shortening its lines, because the redactor only recognizes
 /// whole secrets. A log that is too long is cut at the end of a line.
-async fn log(connection: &Connection, name: &str) -> Result<String, ConfigError> {
+async fn read_log(connection: &Connection, name: &str) -> Result<String, ConfigError> {
     let mut log = match name {
+        // Read all earlier lines, and do not follow the log.
         KERNEL => connection.kernel_log(true, false),
         _ => connection.service_log(name, None, false),
     };
     let mut bytes = Vec::new();
     while let Some(chunk) = log.chunk().await? {
         bytes.extend(chunk);
-        if bytes.len() > LOG_MAX {
+        if bytes.len() > LOG_MAX_BYTES {
             let last_newline = bytes.iter().rposition(|byte| *byte == b'\n');
             bytes.truncate(last_newline.unwrap_or_default());
             bytes.extend(b"\n(the rest is left out)\n");

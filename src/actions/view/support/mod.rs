@@ -17,9 +17,9 @@ use ichor_crds::{TalosCluster, TalosMachine};
 use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt as _};
 
-/// Number of machines that are read at the same time. A machine's files stay in memory until all of
-/// them are read.
-const CONCURRENT: usize = 4;
+/// Number of machines that are read at the same time. The limit bounds the memory use, because a
+/// machine's files are only written to the archive once its last file has been read.
+const CONCURRENT_MACHINES: usize = 4;
 
 /// The warning that comes with every archive.
 pub const WARNING: &str = "Known keys and tokens were removed, but logs may hold other secrets, and name your hosts and users. Read the archive before you share it.";
@@ -58,8 +58,8 @@ pub async fn collect(
         .await?
         .items;
     let mut report = Report::default();
-    // Ichor's log covers all clusters, so the redactor needs the secrets of all of them, even if
-    // the scope is one cluster.
+    // Even if the scope is one cluster, Ichor's log may quote a secret of any cluster. The redactor
+    // therefore gets the secrets of every cluster.
     archive.redactor =
         secrets::redactor(client, scope.namespace, &clusters, &mut report.problems).await;
     clusters.retain(|cluster| scope.cluster.is_none_or(|name| cluster.name_any() == name));
@@ -95,12 +95,12 @@ pub async fn collect(
     Ok(report)
 }
 
-/// Adds the files of a cluster's approved machines. If `only` is not empty, other machines are
-/// skipped.
+/// Adds the files of a cluster's approved machines. If `selected` is not empty, only the machines
+/// in it are read.
 async fn add_machines(
     client: &Client,
     cluster: &TalosCluster,
-    only: &[TalosMachine],
+    selected: &[TalosMachine],
     archive: &mut Archive,
     report: &mut Report,
 ) -> anyhow::Result<()> {
@@ -108,8 +108,8 @@ async fn add_machines(
     let namespace = cluster.namespace().unwrap_or_default();
     let mut machines = machines_of(client, &namespace, &name).await?;
     machines.retain(|machine| {
-        let is_named = only.iter().any(|named| named.uid() == machine.uid());
-        machine.is_approved() && (only.is_empty() || is_named)
+        let is_named = selected.iter().any(|named| named.uid() == machine.uid());
+        machine.is_approved() && (selected.is_empty() || is_named)
     });
     if machines.is_empty() {
         return Ok(());
@@ -125,10 +125,10 @@ async fn add_machines(
     };
     let mut reads = stream::iter(&machines)
         .map(async |machine| (machine, machine::read(&access, machine).await))
-        .buffer_unordered(CONCURRENT);
-    while let Some((machine, read)) = reads.next().await {
+        .buffer_unordered(CONCURRENT_MACHINES);
+    while let Some((machine, result)) = reads.next().await {
         let folder = archive::file_name(&format!("{}-{:.8}", machine.label(), machine.name_any()));
-        let files = match read {
+        let files = match result {
             Ok(files) => files,
             Err(error) => {
                 report.unanswered.push(format!("{error:#}"));

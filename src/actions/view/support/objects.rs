@@ -15,9 +15,10 @@ use kube::{Api, Client, ResourceExt as _};
 use serde_json::Value;
 
 /// Number of lines that are read from the end of a Pod's log.
-const LOG_LINES: i64 = 20_000;
-/// The fields that may contain passwords, or repeat those that do.
-const OMITTED: [&str; 3] = [
+const LOG_TAIL_LINES: i64 = 20_000;
+/// The fields that are left out of the archive, because they may contain passwords or repeat a
+/// field that does.
+const OMITTED_FIELDS: [&str; 3] = [
     "/metadata/managedFields",
     "/spec/patch",
     "/spec/cni/cilium/values",
@@ -41,7 +42,7 @@ pub(super) async fn add(
         read_kind::<MachineReclaim>(client, scope).await,
         read_kind::<Event>(client, scope).await,
     ];
-    match Box::pin(own_logs(client, scope.namespace)).await {
+    match Box::pin(read_ichor_logs(client, scope.namespace)).await {
         Ok(logs) => files.extend(logs),
         Err(error) => problems.push(format!("the log of Ichor: {}", describe_error(&error))),
     }
@@ -67,7 +68,7 @@ fn describe_error(error: &anyhow::Error) -> String {
 /// because they may hold a copy of the whole object.
 fn leave_out_secrets(object: &mut Value) {
     let left_out = || Value::from("(left out)");
-    for pointer in OMITTED {
+    for pointer in OMITTED_FIELDS {
         if let Some(field) = object.pointer_mut(pointer) {
             *field = left_out();
         }
@@ -95,9 +96,9 @@ async fn read_kind<K: Namespaced>(client: &Client, scope: Scope<'_>) -> File {
                 "TalosCluster" => object["metadata"]["name"].as_str(),
                 _ => object["spec"]["clusterRef"]["name"].as_str(),
             };
-            if cluster
-                .zip(scope.cluster)
-                .is_some_and(|(own, wanted)| own != wanted)
+            if let Some(cluster) = cluster
+                && let Some(wanted) = scope.cluster
+                && cluster != wanted
             {
                 continue;
             }
@@ -114,10 +115,12 @@ async fn read_kind<K: Namespaced>(client: &Client, scope: Scope<'_>) -> File {
 }
 
 /// Reads the log of each of Ichor's Pods, and also the previous log if a container has restarted.
-async fn own_logs(client: &Client, namespace: &str) -> anyhow::Result<Vec<File>> {
+async fn read_ichor_logs(client: &Client, namespace: &str) -> anyhow::Result<Vec<File>> {
     let pods = Api::<Pod>::namespaced(client.clone(), namespace);
-    let own = ListParams::default().labels("app.kubernetes.io/name=ichor");
-    let found = bounded("reading the Pods", pods.list(&own)).await?.items;
+    let ichor_pods = ListParams::default().labels("app.kubernetes.io/name=ichor");
+    let found = bounded("reading the Pods", pods.list(&ichor_pods))
+        .await?
+        .items;
     anyhow::ensure!(
         !found.is_empty(),
         "namespace {namespace} has no Pod of Ichor"
@@ -130,10 +133,13 @@ async fn own_logs(client: &Client, namespace: &str) -> anyhow::Result<Vec<File>>
             .flat_map(|status| &status.container_statuses)
             .flatten();
         let has_restarted = containers.any(|container| container.restart_count > 0);
-        for previous in std::iter::once(false).chain(has_restarted.then_some(true)) {
+        for previous in [false, true] {
+            if previous && !has_restarted {
+                continue;
+            }
             let params = LogParams {
                 previous,
-                tail_lines: Some(LOG_LINES),
+                tail_lines: Some(LOG_TAIL_LINES),
                 ..LogParams::default()
             };
             let name = pod.name_any();

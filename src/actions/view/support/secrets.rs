@@ -41,6 +41,7 @@ pub(super) async fn redactor(
                     None => documents
                         .iter()
                         .for_each(|document| redactor.add_credentials(document)),
+                    // The text is still empty if the patch's Secret could not be read.
                     Some(secret) if patch.spec.patch.is_empty() => {
                         unreadable.push(format!("Secret {}", secret.name));
                     }
