@@ -13,17 +13,40 @@ use serde::Serialize;
 use sha2::{Digest as _, Sha256};
 
 /// Validates the answer to one question.
-struct Check {
+struct AnswerCheck {
     is_right: Box<dyn Fn(&str) -> bool + Send + Sync>,
     /// The error message for a wrong answer.
-    wrong: String,
+    error_message: String,
 }
 
 /// The review of a change, and the checks for the answers to its questions. The checks stay on the
 /// server, so that the browser never learns a fingerprint that the user must read from a console.
 pub struct Dialog {
     pub review: Review,
-    checks: Vec<Check>,
+    checks: Vec<AnswerCheck>,
+}
+
+/// Whether a call may make its change.
+pub enum Outcome {
+    /// The user has yet to confirm. The call returns this review, and writes nothing.
+    NeedsReview(Box<Review>),
+    /// The user has confirmed, or the change needs no confirmation. The call makes the change.
+    Confirmed,
+}
+
+impl Outcome {
+    /// Whether the call should make the change.
+    pub fn is_confirmed(&self) -> bool {
+        matches!(self, Self::Confirmed)
+    }
+
+    /// Returns the review for the response, or `None` if the change is confirmed.
+    pub fn into_review(self) -> Option<Review> {
+        match self {
+            Self::NeedsReview(review) => Some(*review),
+            Self::Confirmed => None,
+        }
+    }
 }
 
 impl Dialog {
@@ -49,46 +72,46 @@ impl Dialog {
         self.review.paragraphs.push(text.into());
     }
 
-    /// Shows the object after the change, and warns if it comes from Git.
-    pub fn writes<K: kube::Resource<DynamicType = ()> + Serialize>(&mut self, object: &K) {
+    /// Adds the YAML of the object, as it will be after the change, to the review. Also warns if
+    /// Flux or Argo CD manages the object.
+    pub fn show_manifest<K: kube::Resource<DynamicType = ()> + Serialize>(&mut self, object: &K) {
         self.review.yaml = gitops::yaml(object);
         self.review.warnings.extend(gitops::warning(object));
     }
 
-    /// Asks a question. `wrong` is the error for a wrong answer.
+    /// Asks a question. A wrong answer fails with `error_message`.
     pub fn ask(
         &mut self,
         question: &str,
-        wrong: String,
+        error_message: String,
         is_right: impl Fn(&str) -> bool + Send + Sync + 'static,
     ) {
         self.review
             .questions
             .push(question.trim_end_matches([':', ' ']).to_owned());
-        self.checks.push(Check {
+        self.checks.push(AnswerCheck {
             is_right: Box::new(is_right),
-            wrong,
+            error_message,
         });
     }
 
     /// Asks the user to type one of the names that the question accepts.
     pub fn ask_name(&mut self, Question { text, names }: Question) {
-        let wrong = format!("That is not {}", names.join(" or "));
-        self.ask(&text, wrong, move |typed| {
+        let error_message = format!("That is not {}", names.join(" or "));
+        self.ask(&text, error_message, move |typed| {
             names.iter().any(|name| name == typed)
         });
     }
 
-    /// Returns the review if the call has no confirmation. Returns `None` if the confirmation is
-    /// valid, and the caller should make the change.
+    /// Checks the user's confirmation. A call without a confirmation gets the review.
     ///
     /// Fails if the subject has changed since the review, if the review has a refusal, or if an
     /// answer is wrong.
-    pub fn unless_confirmed(
+    pub fn check_confirmation(
         mut self,
         user: &User,
         confirmation: Option<&Confirmation>,
-    ) -> Result<Option<Review>, ConnectError> {
+    ) -> Result<Outcome, ConnectError> {
         let Some(Confirmation {
             digest, answers, ..
         }) = confirmation
@@ -96,8 +119,9 @@ impl Dialog {
             let mut warnings = user.warnings();
             warnings.retain(|warning| !self.review.warnings.contains(warning));
             self.review.warnings.extend(warnings);
-            return Ok(Some(self.review));
+            return Ok(Outcome::NeedsReview(Box::new(self.review)));
         };
+        // A client that sends no digest accepts the change even if the subject has changed.
         if !digest.is_empty() && *digest != self.review.digest {
             return Err(ConnectError::aborted(
                 "Something changed after it was shown, so nothing was written. Review it again.",
@@ -111,14 +135,15 @@ impl Dialog {
             .iter()
             .map(|answer| answer.trim())
             .chain(std::iter::repeat(""));
-        for (Check { is_right, wrong }, typed) in self.checks.iter().zip(answers) {
-            if !is_right(typed) {
+        for (check, typed) in self.checks.iter().zip(answers) {
+            if !(check.is_right)(typed) {
+                let error_message = &check.error_message;
                 return Err(ConnectError::invalid_argument(format!(
-                    "{wrong}. Nothing was changed."
+                    "{error_message}. Nothing was changed."
                 )));
             }
         }
-        Ok(None)
+        Ok(Outcome::Confirmed)
     }
 }
 

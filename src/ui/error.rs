@@ -17,12 +17,12 @@ const RUN_AGAIN: &str = "run the command again";
 pub fn failed(error: impl Into<anyhow::Error>) -> ConnectError {
     let error = error.into();
     let known = error.chain().find_map(|cause| match cause.downcast_ref() {
-        Some(StoreError::Kubernetes(action)) => of_action(action),
+        Some(StoreError::Kubernetes(action)) => classify_action_error(action),
         Some(StoreError::Changed(_)) => Some((ErrorCode::Aborted, cause.to_string())),
         _ => cause
             .downcast_ref()
-            .and_then(of_action)
-            .or_else(|| cause.downcast_ref().map(of_request)),
+            .and_then(classify_action_error)
+            .or_else(|| cause.downcast_ref().map(classify_kube_error)),
     });
     let (code, text) =
         known.unwrap_or_else(|| (ErrorCode::FailedPrecondition, format!("{error:#}")));
@@ -49,9 +49,9 @@ pub fn invalid(field: &str, why: impl std::fmt::Display) -> ConnectError {
 }
 
 /// Returns the code and the message for an action's error, or `None` if it has no specific code.
-fn of_action(error: &ActionError) -> Option<(ErrorCode, String)> {
+fn classify_action_error(error: &ActionError) -> Option<(ErrorCode, String)> {
     let code = match error {
-        ActionError::Kube(error) => return Some(of_request(error)),
+        ActionError::Kube(error) => return Some(classify_kube_error(error)),
         ActionError::Unresolved(_) => ErrorCode::NotFound,
         ActionError::Ambiguous(_) => ErrorCode::InvalidArgument,
         ActionError::NotAllowed(_) => ErrorCode::PermissionDenied,
@@ -63,7 +63,7 @@ fn of_action(error: &ActionError) -> Option<(ErrorCode, String)> {
 }
 
 /// Returns the code and the message for a failed request to the API server.
-fn of_request(error: &kube::Error) -> (ErrorCode, String) {
+fn classify_kube_error(error: &kube::Error) -> (ErrorCode, String) {
     let causes = std::iter::successors(Some(error as &dyn std::error::Error), |cause| {
         cause.source()
     });

@@ -11,9 +11,9 @@ use http::uri::Authority;
 use http::{HeaderValue, StatusCode};
 use std::sync::Arc;
 
-const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; \
+const CONTENT_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; \
     form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'";
-const LOOPBACK: [&str; 3] = ["localhost", "127.0.0.1", "[::1]"];
+const LOOPBACK_HOSTS: [&str; 3] = ["localhost", "127.0.0.1", "[::1]"];
 
 /// Rejects a request for an unknown host or from another origin, and adds the security headers to
 /// every response.
@@ -33,7 +33,7 @@ pub async fn check(
         None => next.run(request).await,
     };
     for (name, value) in [
-        (CONTENT_SECURITY_POLICY, POLICY),
+        (CONTENT_SECURITY_POLICY, CONTENT_POLICY),
         (X_CONTENT_TYPE_OPTIONS, "nosniff"),
         (REFERRER_POLICY, "same-origin"),
     ] {
@@ -54,7 +54,7 @@ fn refusal(hosts: &[String], host: &str, origin: Option<&str>) -> Option<&'stati
         .as_ref()
         .map_or("", Authority::host)
         .to_ascii_lowercase();
-    let is_loopback = LOOPBACK.contains(&name.as_str())
+    let is_loopback = LOOPBACK_HOSTS.contains(&name.as_str())
         || name
             .parse::<std::net::Ipv4Addr>()
             .is_ok_and(|address| address.is_loopback());
@@ -81,6 +81,7 @@ mod tests {
     #[test]
     fn only_the_own_names_and_origins_are_served() {
         let hosts = ["ichor.example.com".to_owned()];
+        // Columns: the `Host` header, the `Origin` header, and whether the request is served.
         for (host, origin, is_served) in [
             ("127.0.0.1:7443", None, true),
             ("[::1]:7443", Some("http://[::1]:7443"), true),

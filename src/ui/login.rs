@@ -44,13 +44,13 @@ impl Login {
     pub(super) fn redeem(&self, given: &str) -> Result<String, ConnectError> {
         if let Self::Link(link) = self {
             let mut code = link.code.lock().unwrap_or_else(PoisonError::into_inner);
-            if is_same(given, &code) {
+            if matches_secret(given, &code) {
                 *code = random_secret();
                 (link.announce)(&code);
                 return Ok(link.token.clone());
             }
         }
-        Err(self.refusal("This link was already used, or is from an earlier start."))
+        Err(self.unauthenticated("This link was already used, or is from an earlier start."))
     }
 
     /// Returns the `Authorization` header for the API server, or `None` to use the kubeconfig.
@@ -69,18 +69,18 @@ impl Login {
             .map(str::trim)
             .filter(|token| !token.is_empty());
         match (self, token) {
-            (Self::Link(link), Some(token)) if is_same(token, &link.token) => Ok(None),
+            (Self::Link(link), Some(token)) if matches_secret(token, &link.token) => Ok(None),
             (Self::Token, Some(token))
                 if let Ok(mut value) = HeaderValue::try_from(format!("Bearer {token}")) =>
             {
                 value.set_sensitive(true);
                 Ok(Some(value))
             }
-            _ => Err(self.refusal("You are not signed in.")),
+            _ => Err(self.unauthenticated("You are not signed in.")),
         }
     }
 
-    fn refusal(&self, why: &str) -> ConnectError {
+    fn unauthenticated(&self, why: &str) -> ConnectError {
         ConnectError::unauthenticated(match self {
             Self::Link(_) => format!("{why} Open the last link that ichor ui has printed."),
             Self::Token => format!("{why} Use a token that the Kubernetes API server accepts."),
@@ -93,6 +93,6 @@ fn random_secret() -> String {
 }
 
 /// Compares the hashes instead of the texts, so that the timing reveals nothing about the secret.
-fn is_same(given: &str, secret: &str) -> bool {
+fn matches_secret(given: &str, secret: &str) -> bool {
     Sha256::digest(given) == Sha256::digest(secret)
 }

@@ -14,7 +14,7 @@ mod summary;
 mod user;
 
 pub use login::Login;
-pub use page::{NO_PAGE, has_page};
+pub use page::{NO_WEB_UI, has_web_ui};
 pub use server::{Tls, serve};
 
 use axum::middleware::from_fn_with_state;

@@ -6,12 +6,12 @@ use http::{HeaderMap, HeaderValue, StatusCode, Uri};
 use ichor_api::PageFiles;
 
 /// The message of a binary that was built without the web UI.
-pub const NO_PAGE: &str = "This binary was built without the web UI, so it serves only the API. To get the web UI, use the binary from a release archive, or install Node.js and run: make release";
+pub const NO_WEB_UI: &str = "This binary was built without the web UI, so it serves only the API. To get the web UI, use the binary from a release archive, or install Node.js and run: make release";
 
 const INDEX: &str = "index.html";
 
 /// Whether this binary contains the web UI.
-pub fn has_page() -> bool {
+pub fn has_web_ui() -> bool {
     PageFiles::get(INDEX).is_some()
 }
 
@@ -40,7 +40,7 @@ pub async fn get(uri: Uri, headers: HeaderMap) -> Response {
     };
     let is_compressed = compressed.is_some();
     let Some(file) = compressed.or_else(|| PageFiles::get(name)) else {
-        let text = if has_page() { "not found" } else { NO_PAGE };
+        let text = if has_web_ui() { "not found" } else { NO_WEB_UI };
         return (StatusCode::NOT_FOUND, text).into_response();
     };
     let mut response = (

@@ -19,16 +19,20 @@ use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 use tokio_rustls::TlsAcceptor;
 
+/// Maximum number of open connections. Further clients wait until a connection closes.
 const CONNECTIONS_MAX: usize = 512;
 /// Time limit for a TLS handshake, and for the headers of a request. It is also the interval of
 /// HTTP/2 pings.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum size of the buffer for a response that the client does not read.
 const BUFFER_BYTES: usize = 64 << 10;
+/// Maximum size of the headers of an HTTP/2 request, which may carry large cookies.
+const HEADERS_MAX_BYTES: u32 = 64 << 10;
 
 /// The certificate of the server.
 #[derive(Clone)]
 pub struct Tls {
+    /// The paths of the certificate and its key, or `None` for a self-signed certificate.
     files: Option<(PathBuf, PathBuf)>,
     /// The configuration with the last valid certificate and key.
     config: Arc<ServerConfig>,
@@ -140,7 +144,7 @@ async fn serve_connection(
         .timer(TokioTimer::new())
         .keep_alive_interval(CLIENT_TIMEOUT)
         .max_send_buf_size(BUFFER_BYTES)
-        .max_header_list_size(64 << 10);
+        .max_header_list_size(HEADERS_MAX_BYTES);
     builder
         .serve_connection(TokioIo::new(stream), TowerToHyperService::new(router))
         .await

@@ -31,6 +31,11 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
 
+/// Maximum number of disks in the description of a machine's hardware.
+const DISKS_SHOWN_MAX: usize = 4;
+/// Maximum number of snapshots in the summary of a backup.
+const SNAPSHOTS_SHOWN_MAX: usize = 50;
+
 /// The summary of one object.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Summary {
@@ -74,7 +79,7 @@ pub fn text(text: Option<&String>) -> String {
 }
 
 /// Returns the name that an enum value has in the Kubernetes API.
-pub fn named(value: impl serde::Serialize) -> String {
+pub fn api_name(value: impl serde::Serialize) -> String {
     serde_json::to_value(value)
         .unwrap_or_default()
         .as_str()
@@ -94,7 +99,8 @@ fn health(level: Level) -> Health {
     }
 }
 
-/// Returns the value that the web UI's logic uses in place of the display word.
+/// Converts the word that a state is shown with to an enum, so that the web UI need not compare
+/// texts.
 fn situation(word: &str) -> Situation {
     match word {
         WORKING => Situation::Working,
@@ -130,7 +136,7 @@ pub fn state(assessment: &Assessment) -> api::State {
 
 /// Returns the state of a machine, with the texts about its health and its progress.
 pub fn machine_state(inventory: &Inventory, name: &str, now: Timestamp) -> api::State {
-    with_standing(
+    state_with_progress(
         &inventory.machine(name, now),
         &inventory.machine_standing(name, now),
     )
@@ -138,13 +144,13 @@ pub fn machine_state(inventory: &Inventory, name: &str, now: Timestamp) -> api::
 
 /// Returns the state of a cluster, with the texts about its health and its progress.
 pub fn cluster_state(inventory: &Inventory, name: &str, now: Timestamp) -> api::State {
-    with_standing(
+    state_with_progress(
         &inventory.cluster(name, now),
         &inventory.cluster_standing(name, now),
     )
 }
 
-fn with_standing(assessment: &Assessment, standing: &Standing) -> api::State {
+fn state_with_progress(assessment: &Assessment, standing: &Standing) -> api::State {
     api::State {
         health_text: visible(&standing.health),
         progress_text: visible(&standing.progress),
@@ -167,7 +173,7 @@ fn step(step: &Step, namespace: &str) -> api::Step {
         Some(Dialog::Reboot) => ("reboot".to_owned(), ""),
         Some(Dialog::SaveVersions) => ("saveVersions".to_owned(), ""),
         Some(Dialog::TryAgain) => ("accept".to_owned(), Acceptance::TRY_AGAIN),
-        Some(Dialog::Upgrade(kind, version)) => (named(kind), version.as_str()),
+        Some(Dialog::Upgrade(kind, version)) => (api_name(kind), version.as_str()),
     };
     api::Step {
         text: visible(&step.text),
@@ -229,8 +235,8 @@ pub fn overview(inventory: &Inventory, namespace: &str, now: Timestamp) -> Summa
     })
 }
 
-/// Summarizes a cluster without its state. The state depends on other objects, so the mirror adds
-/// it later.
+/// Summarizes a cluster without its state. The state depends on other objects, so the cache in
+/// `mirror` adds it later.
 pub fn cluster(cluster: &TalosCluster) -> Summary {
     Summary::Cluster(api::Cluster {
         name: cluster.name_any(),
@@ -266,8 +272,8 @@ fn etcd(database: &ichor_crds::EtcdDatabase) -> api::Etcd {
     }
 }
 
-/// Summarizes a machine without its state. The state depends on other objects, so the mirror adds
-/// it later.
+/// Summarizes a machine without its state. The state depends on other objects, so the cache in
+/// `mirror` adds it later.
 pub fn machine(machine: &TalosMachine) -> Summary {
     let spec = &machine.spec;
     let no_status = ichor_crds::TalosMachineStatus::default();
@@ -277,7 +283,7 @@ pub fn machine(machine: &TalosMachine) -> Summary {
         hostname: visible(machine.hostname().unwrap_or_default()),
         cluster: text(spec.cluster_ref.as_ref().map(|cluster| &cluster.name)),
         role: spec.role.map(role_name).unwrap_or_default().to_owned(),
-        approval: named(spec.approval),
+        approval: api_name(spec.approval),
         address: visible(machine.dial_endpoint().unwrap_or_default()),
         talos_version: text(status.talos_version.as_ref()),
         kubernetes_version: text(status.kubernetes_version.as_ref()),
@@ -292,7 +298,7 @@ pub fn machine(machine: &TalosMachine) -> Summary {
             .any(|change| change.setting != Acceptance::TRY_AGAIN),
         cause_log: cause_log(machine).unwrap_or_default().to_owned(),
         hardware: if awaits_approval(machine) {
-            hardware(machine)
+            describe_hardware(machine)
         } else {
             String::new()
         },
@@ -302,13 +308,13 @@ pub fn machine(machine: &TalosMachine) -> Summary {
 
 /// Describes the hardware in one line, with at most four disks. For example: `Dell PowerEdge R640,
 /// serial 5B5RF13, /dev/sda (1.9 TB)`
-fn hardware(machine: &TalosMachine) -> String {
+fn describe_hardware(machine: &TalosMachine) -> String {
     let Some(hardware) = machine.hardware() else {
         return String::new();
     };
     let board = [&hardware.manufacturer, &hardware.product].map(|part| text(part.as_ref()));
     let serial = Some(&machine.spec.identity.serial).filter(|serial| !serial.is_empty());
-    let disks = hardware.disks.iter().take(4);
+    let disks = hardware.disks.iter().take(DISKS_SHOWN_MAX);
     let mut parts = vec![board.join(" ").trim().to_owned()];
     parts.extend(serial.map(|serial| format!("serial {}", visible(serial))));
     parts.extend(disks.map(|disk| volume(&disk.path, disk.size, None)));
@@ -323,18 +329,18 @@ pub fn operation(operation: &TalosOperation) -> Summary {
         .into_iter()
         .map(|stage| api::Stage {
             title: stage.title,
-            phase: named(stage.phase),
+            phase: api_name(stage.phase),
             ..api::Stage::default()
         });
     let machines = status.machines.iter().map(|entry| api::OperationMachine {
         name: entry.name.clone(),
         hostname: text(entry.hostname.as_ref()),
-        phase: named(entry.phase),
+        phase: api_name(entry.phase),
         step: text(entry.step.as_ref()),
         step_title: visible(if Request::of(&operation.spec).is_shutdown() {
             operation::machine_state(operation, entry)
         } else {
-            current_step(operation, entry)
+            current_step_label(operation, entry)
         }),
         message: text(entry.message.as_ref()),
         start_time: time(entry.started_at.as_ref()),
@@ -352,9 +358,9 @@ pub fn operation(operation: &TalosOperation) -> Summary {
         name: operation.name_any(),
         state: state(&assess_operation(operation)).into(),
         cluster: operation.spec.cluster_ref.name.clone(),
-        kind: named(operation.spec.kind),
+        kind: api_name(operation.spec.kind),
         subject: text(operation::about(operation).map(str::to_owned).as_ref()),
-        phase: named(status.phase),
+        phase: api_name(status.phase),
         stages: stages.collect(),
         start_time: time(status.started_at.as_ref()),
         end_time: time(status.completed_at.as_ref()),
@@ -371,7 +377,10 @@ pub fn operation(operation: &TalosOperation) -> Summary {
 
 /// Returns the label of the step that a machine is in, or an empty text unless the machine is in
 /// progress. That saves the lookup for most of the thousands of entries that a rollout can have.
-fn current_step<'a>(operation: &TalosOperation, entry: &'a MachineOperationStatus) -> &'a str {
+fn current_step_label<'a>(
+    operation: &TalosOperation,
+    entry: &'a MachineOperationStatus,
+) -> &'a str {
     if entry.phase != MachineOperationPhase::InProgress {
         return "";
     }
@@ -390,7 +399,7 @@ pub fn backup(object: &ichor_crds::TalosEtcdBackup) -> Summary {
         .s3
         .as_ref()
         .map(|s3| format!("{}/{}", s3.endpoint.trim_end_matches('/'), s3.bucket));
-    let place = bucket.or_else(|| {
+    let bucket_or_claim = bucket.or_else(|| {
         Some(format!(
             "claim {}: ",
             spec.destination.volume.as_ref()?.claim_name
@@ -399,7 +408,7 @@ pub fn backup(object: &ichor_crds::TalosEtcdBackup) -> Summary {
     let snapshots = status
         .snapshots
         .iter()
-        .take(50)
+        .take(SNAPSHOTS_SHOWN_MAX)
         .map(|snapshot| api::Snapshot {
             name: visible(&snapshot.name),
             time: time(snapshot.taken_at.as_ref()),
@@ -421,7 +430,7 @@ pub fn backup(object: &ichor_crds::TalosEtcdBackup) -> Summary {
         time_zone: visible(time_zone),
         destination: visible(&format!(
             "{}/{}",
-            place.unwrap_or_default(),
+            bucket_or_claim.unwrap_or_default(),
             ichor_core::backup::prefix(object)
         )),
         busy: ichor_core::backup::is_requested(object)
@@ -460,7 +469,7 @@ pub fn reclaim(request: &MachineReclaim) -> Summary {
                 .as_ref()
                 .map(|cluster| &cluster.name),
         ),
-        phase: named(status.phase),
+        phase: api_name(status.phase),
         inspection: inspection.into(),
         ..api::Reclaim::default()
     })

@@ -62,9 +62,9 @@ impl User {
 ///
 /// Closing a tab drops the future of its call. A workflow that creates a Secret must therefore run
 /// in its own task, or it could leave the Secret behind.
-pub struct Patient;
+pub struct Uninterruptible;
 
-impl Caller for Patient {
+impl Caller for Uninterruptible {
     fn is_stopped(&self) -> bool {
         false
     }
@@ -73,7 +73,7 @@ impl Caller for Patient {
         request
     }
 
-    fn answer<T>(&mut self, request: impl Answer<T>) -> impl Answer<T> {
+    fn await_response<T>(&mut self, request: impl Answer<T>) -> impl Answer<T> {
         request
     }
 }

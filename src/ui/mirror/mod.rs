@@ -1,5 +1,5 @@
-//! Caches the summaries of all objects, separately for each credential. All tabs of a user share
-//! one watch of each kind.
+//! Caches the summaries of all objects for the web UI, separately for each credential. All browser
+//! tabs of a user share one watch of each kind.
 
 mod table;
 mod watches;
@@ -16,12 +16,12 @@ use table::{Cursor, Table};
 use tokio::sync::watch;
 
 /// Minimum time between updates, so that a busy cluster cannot freeze a tab.
-const PACE: Duration = Duration::from_millis(200);
+const UPDATE_INTERVAL_MIN: Duration = Duration::from_millis(200);
 /// Maximum time between messages. Proxies close an idle connection, and the browser treats a silent
 /// stream as broken.
-const HEARTBEAT: Duration = Duration::from_secs(20);
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(20);
 /// Minimum time for which a user's watches continue after the last tab has closed.
-const LINGER: Duration = Duration::from_mins(1);
+const IDLE_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// The table of each `Authorization` header. The key `None` stands for the kubeconfig.
 type Tables = Mutex<HashMap<Option<HeaderValue>, watch::Sender<Table>>>;
@@ -40,16 +40,19 @@ impl Mirrors {
     ) -> impl Stream<Item = Result<WatchObjectsResponse, ConnectError>> + use<> {
         let start = (self.subscribe(user, namespace), Cursor::default());
         futures::stream::try_unfold(start, |(mut table, mut cursor)| async move {
-            if cursor.is_drained() && !cursor.is_new() {
-                tokio::time::sleep(PACE).await;
-                tokio::time::timeout(HEARTBEAT, table.changed()).await.ok();
+            if cursor.is_between_passes() && !cursor.is_new() {
+                tokio::time::sleep(UPDATE_INTERVAL_MIN).await;
+                tokio::time::timeout(HEARTBEAT_INTERVAL, table.changed())
+                    .await
+                    .ok();
             }
-            // Only the start of a pass marks the table as seen. A change during the pass must still
-            // wake the stream, because the pass may already be beyond the changed key.
-            let message = if cursor.is_drained() {
-                table.borrow_and_update().next(&mut cursor)
+            // A pass sends all changed entries in the order of their keys, and may take several
+            // messages. Only its first message marks the table as seen. A change during the pass
+            // must still wake the stream, because the pass may already be beyond the changed key.
+            let message = if cursor.is_between_passes() {
+                table.borrow_and_update().next_message(&mut cursor)
             } else {
-                table.borrow().next(&mut cursor)
+                table.borrow().next_message(&mut cursor)
             }?;
             Ok(Some((message, (table, cursor))))
         })
@@ -59,7 +62,9 @@ impl Mirrors {
     pub async fn list(&self, user: User, namespace: &str) -> Result<Objects, ConnectError> {
         let mut table = self.subscribe(user, namespace);
         let settled = table
-            .wait_for(|table| table.synced || !table.outage.is_empty() || table.end.is_some())
+            .wait_for(|table| {
+                table.synced || !table.outage.is_empty() || table.fatal_error.is_some()
+            })
             .await
             .map_err(|_| ConnectError::unavailable("The watch has ended."))?;
         settled.all()
@@ -86,17 +91,17 @@ impl Mirrors {
                 .lock()
                 .unwrap_or_else(PoisonError::into_inner)
                 .remove(&user.authorization);
-            table.send_modify(|table| table.end = Some(error));
+            table.send_modify(|table| table.fatal_error = Some(error));
         });
         receiver
     }
 }
 
-/// Returns once the last subscriber has left, and the table still has none after [`LINGER`].
+/// Returns once the last subscriber has left, and the table still has none after [`IDLE_TIMEOUT`].
 async fn wait_until_unused(table: &watch::Sender<Table>) {
     loop {
         table.closed().await;
-        tokio::time::sleep(LINGER).await;
+        tokio::time::sleep(IDLE_TIMEOUT).await;
         if table.is_closed() {
             return;
         }

@@ -1,7 +1,9 @@
-//! The table of one user's summaries, from which each tab reads at its own pace.
+//! The table of the object summaries that one user may read. Each of the user's browser tabs reads
+//! it at its own pace.
 //!
 //! Each entry has the version of its last change. A tab gets the entries that are newer than its
-//! cursor, so a slow tab skips to the latest state and needs no queue.
+//! cursor, so a slow tab skips to the latest state and needs no queue. Sending these entries once,
+//! in the order of their keys, is called a pass. A pass may take several messages.
 
 use crate::ui::summary::Summary;
 use connectrpc::ConnectError;
@@ -10,10 +12,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Maximum number of objects in a message.
-const CHUNK: usize = 500;
+const OBJECTS_PER_MESSAGE: usize = 500;
 /// Maximum number of removals that the table remembers. Beyond that it forgets them all, and a tab
 /// that has missed any gets all objects again.
-const REMOVED_MAX: usize = 1000;
+const REMOVALS_MAX: usize = 1000;
 
 /// A kind and a name.
 pub type Key = (&'static str, Arc<str>);
@@ -34,15 +36,15 @@ pub struct Table {
     /// Number of removals since the table last forgot them.
     removed: usize,
     /// Removals up to this version are forgotten.
-    forgotten: u64,
+    forgotten_up_to: u64,
     /// Whether every kind has been listed once.
     pub synced: bool,
     /// The version at which `synced` became true.
-    listed: u64,
+    synced_version: u64,
     /// The error of a watch that is failing. Empty while all watches work.
     pub outage: String,
     /// Why the table is no longer kept up to date.
-    pub end: Option<ConnectError>,
+    pub fatal_error: Option<ConnectError>,
 }
 
 /// How far a tab has read.
@@ -62,7 +64,7 @@ impl Cursor {
     }
 
     /// Whether no pass through the table is in progress.
-    pub fn is_drained(&self) -> bool {
+    pub fn is_between_passes(&self) -> bool {
         self.pass.is_none()
     }
 }
@@ -84,31 +86,31 @@ impl Table {
             summary: summary.map(Box::new),
         };
         self.entries.insert(key, entry);
-        if self.removed > REMOVED_MAX {
+        if self.removed > REMOVALS_MAX {
             self.entries.retain(|_, entry| entry.summary.is_some());
             self.removed = 0;
-            self.forgotten = self.version;
+            self.forgotten_up_to = self.version;
         }
         true
     }
 
     /// Notes that every kind has been listed.
-    pub fn sync(&mut self) {
+    pub fn mark_synced(&mut self) {
         self.synced = true;
-        self.listed = self.version;
+        self.synced_version = self.version;
     }
 
     /// Returns the summaries of one kind, without the removed objects.
     pub fn of_kind(&self, kind: &'static str) -> impl Iterator<Item = (&Key, &Summary)> {
         self.entries
             .range((kind, Arc::from(""))..)
-            .take_while(move |(key, _)| key.0 == kind)
+            .take_while(move |((entry_kind, _), _)| *entry_kind == kind)
             .filter_map(|(key, entry)| Some((key, entry.summary.as_deref()?)))
     }
 
     /// Returns all summaries. Fails if they may be stale, because a watch has ended or is failing.
     pub fn all(&self) -> Result<Objects, ConnectError> {
-        if let Some(error) = &self.end {
+        if let Some(error) = &self.fatal_error {
             return Err(error.clone());
         }
         if !self.outage.is_empty() {
@@ -125,11 +127,11 @@ impl Table {
         Ok(objects)
     }
 
-    /// Returns the next message for a tab, and advances its cursor. A pass sends the changed
-    /// entries in the order of their keys, at most [`CHUNK`] in each message.
-    pub fn next(&self, cursor: &mut Cursor) -> Result<WatchObjectsResponse, ConnectError> {
+    /// Returns the next message for a tab, and advances its cursor. A message has at most
+    /// [`OBJECTS_PER_MESSAGE`] entries.
+    pub fn next_message(&self, cursor: &mut Cursor) -> Result<WatchObjectsResponse, ConnectError> {
         use std::ops::Bound::{Excluded, Unbounded};
-        if let Some(error) = &self.end {
+        if let Some(error) = &self.fatal_error {
             return Err(error.clone());
         }
         let mut message = WatchObjectsResponse {
@@ -137,15 +139,15 @@ impl Table {
             ..WatchObjectsResponse::default()
         };
         // A tab starts from scratch if it is new, or has missed a removal that is forgotten.
-        message.restart =
-            cursor.is_drained() && cursor.seen.is_none_or(|seen| seen < self.forgotten);
+        message.restart = cursor.is_between_passes()
+            && cursor.seen.is_none_or(|seen| seen < self.forgotten_up_to);
         let seen = if message.restart {
             0
         } else {
             cursor.seen.unwrap_or_default()
         };
-        let (began, from) = match cursor.pass.take() {
-            Some((began, last_key)) => (began, Excluded(last_key)),
+        let (pass_start_version, from) = match cursor.pass.take() {
+            Some((pass_start_version, last_key)) => (pass_start_version, Excluded(last_key)),
             None => (self.version, Unbounded),
         };
         let changed = self
@@ -153,22 +155,29 @@ impl Table {
             .range((from, Unbounded))
             .filter(|(_, entry)| entry.version > seen);
         let mut objects = Objects::default();
-        for ((key, entry), count) in changed.take(CHUNK).zip(1..) {
+        for ((key, entry), count) in changed.take(OBJECTS_PER_MESSAGE).zip(1..) {
+            let (kind, name) = key;
             match &entry.summary {
                 Some(summary) => Summary::clone(summary).add_to(&mut objects),
                 None => message.removed.push(Reference {
-                    kind: key.0.to_owned(),
-                    name: key.1.to_string(),
+                    kind: (*kind).to_owned(),
+                    name: name.to_string(),
                     ..Reference::default()
                 }),
             }
-            cursor.pass = (count == CHUNK).then(|| (began, key.clone()));
+            // If the message is full, the pass continues after this key in the next message.
+            cursor.pass = (count == OBJECTS_PER_MESSAGE).then(|| (pass_start_version, key.clone()));
         }
         // A finished pass only covers the changes up to its start. An entry may have changed after
         // the pass went by its key.
-        cursor.seen = Some(if cursor.is_drained() { began } else { seen });
+        cursor.seen = Some(if cursor.is_between_passes() {
+            pass_start_version
+        } else {
+            seen
+        });
         message.objects = objects.into();
-        message.synced = self.synced && cursor.is_drained() && began >= self.listed;
+        message.synced =
+            self.synced && cursor.is_between_passes() && pass_start_version >= self.synced_version;
         Ok(message)
     }
 }
@@ -186,7 +195,7 @@ mod tests {
             let mut cursor = Cursor::default();
             let mut tab = BTreeMap::new();
             let mut read = |table: &Table| {
-                let message = table.next(&mut cursor).expect("a message");
+                let message = table.next_message(&mut cursor).expect("a message");
                 if message.restart {
                     tab.clear();
                 }
@@ -215,7 +224,7 @@ mod tests {
                 }
                 read(&table);
             }
-            table.sync();
+            table.mark_synced();
             while !read(&table) {}
             assert!(
                 tab.values()

@@ -1,4 +1,8 @@
 //! Keeps a user's table of summaries up to date, from watches of the API server.
+//!
+//! Most summaries come from a single object. The states of clusters and machines, and the overview,
+//! depend on several objects. They are computed in a periodic assessment, from the digest that is
+//! kept of each object.
 
 use super::table::{Key, Table};
 use crate::actions::api::error::ActionError;
@@ -37,9 +41,9 @@ const OVERVIEW: &str = "Overview";
 const FORBIDDEN: &str = "Forbidden";
 
 /// The pause before a failed watch restarts doubles each time, and grows by this much.
-const PAUSE_STEP: Duration = Duration::from_millis(500);
+const BACKOFF_STEP: Duration = Duration::from_millis(500);
 /// Maximum pause before a failed watch restarts.
-const PAUSE_MAX: Duration = Duration::from_secs(10);
+const BACKOFF_MAX: Duration = Duration::from_secs(10);
 
 /// Time between two reads of the controller's Lease. It is polled, because users have permission to
 /// get it, but not to watch it.
@@ -48,11 +52,14 @@ const LEASE_INTERVAL: Duration = Duration::from_secs(10);
 /// thousands of machines.
 const ASSESS_INTERVAL: Duration = Duration::from_millis(200);
 
+/// Maximum number of changes that are applied to the table at once.
+const CHANGES_PER_BATCH: usize = 500;
+
 /// The part of a watched object that is kept.
 enum Content {
     Summary(Box<(Summary, Digest)>),
     /// An Event in which discovery reports what it found at an address.
-    Finding(Box<Event>),
+    DiscoveryEvent(Box<Event>),
 }
 
 /// An update from the watch of one kind.
@@ -72,11 +79,11 @@ type Changes = BoxStream<'static, (&'static str, Change)>;
 /// Keeps the table up to date until the credentials are rejected.
 pub async fn run(client: &Client, namespace: &str, table: &watch::Sender<Table>) -> ConnectError {
     let cluster_events = watcher::Config::default().fields("involvedObject.kind=TalosCluster");
-    let finding = |event: Event| {
+    let keep_discovery_event = |event: Event| {
         event
             .annotations()
             .contains_key(ENDPOINT)
-            .then_some(Content::Finding(Box::new(event)))
+            .then_some(Content::DiscoveryEvent(Box::new(event)))
     };
     let streams = [
         watch_summaries(client, namespace, summary::cluster),
@@ -93,11 +100,11 @@ pub async fn run(client: &Client, namespace: &str, table: &watch::Sender<Table>)
             EVENT,
             Api::namespaced(client.clone(), namespace),
             cluster_events,
-            finding,
+            keep_discovery_event,
         ),
     ];
     let mut tracker = Tracker::new(namespace, streams.len());
-    let mut batches = select_all(streams).ready_chunks(500);
+    let mut batches = select_all(streams).ready_chunks(CHANGES_PER_BATCH);
     let mut assessments = tokio::time::interval(ASSESS_INTERVAL);
     assessments.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -108,11 +115,11 @@ pub async fn run(client: &Client, namespace: &str, table: &watch::Sender<Table>)
                 };
                 table.send_if_modified(|table| tracker.apply(table, batch));
             }
-            _ = assessments.tick(), if tracker.is_outdated => {
+            _ = assessments.tick(), if tracker.needs_assessment => {
                 table.send_if_modified(|table| tracker.assess(table));
             }
         }
-        if let Some(error) = tracker.rejected.take() {
+        if let Some(error) = tracker.authentication_error.take() {
             return error;
         }
     }
@@ -170,7 +177,7 @@ where
                 if let Some(restarted) = restarted {
                     tokio::time::sleep(pause).await;
                     events = restarted;
-                    pause = (pause * 2 + PAUSE_STEP).min(PAUSE_MAX);
+                    pause = (pause * 2 + BACKOFF_STEP).min(BACKOFF_MAX);
                 }
                 let event = events.next().await?;
                 if matches!(event, Ok(watcher::Event::Apply(_))) {
@@ -204,11 +211,11 @@ struct Tracker {
     namespace: String,
     inventory: Inventory,
     /// Whether something has changed since the last assessment.
-    is_outdated: bool,
+    needs_assessment: bool,
     /// Number of kinds that are watched or polled.
-    kinds: usize,
+    kind_count: usize,
     /// The kinds that were listed once, or that the user may not read.
-    listed: HashSet<&'static str>,
+    listed_kinds: HashSet<&'static str>,
     /// For each list in progress, the known objects that it has not returned yet. Those that remain
     /// at the end of the list were deleted.
     unseen: HashMap<&'static str, HashSet<Arc<str>>>,
@@ -217,24 +224,24 @@ struct Tracker {
     /// The clusters without their states. They enter the table during an assessment.
     clusters: BTreeMap<Arc<str>, ichor_api::Cluster>,
     /// Discovery's Events, by name.
-    findings: HashMap<Arc<str>, Event>,
+    discovery_events: HashMap<Arc<str>, Event>,
     /// Set when the API server rejects the user's credentials, which ends all watches.
-    rejected: Option<ConnectError>,
+    authentication_error: Option<ConnectError>,
 }
 
 impl Tracker {
-    fn new(namespace: &str, kinds: usize) -> Self {
+    fn new(namespace: &str, kind_count: usize) -> Self {
         Self {
             namespace: namespace.to_owned(),
             inventory: Inventory::new(controller_not_known("it has not been read yet")),
-            is_outdated: false,
-            kinds,
-            listed: HashSet::new(),
+            needs_assessment: false,
+            kind_count,
+            listed_kinds: HashSet::new(),
             unseen: HashMap::new(),
             outages: BTreeMap::new(),
             clusters: BTreeMap::new(),
-            findings: HashMap::new(),
-            rejected: None,
+            discovery_events: HashMap::new(),
+            authentication_error: None,
         }
     }
 
@@ -244,34 +251,36 @@ impl Tracker {
         for (kind, change) in batch {
             changed |= match change {
                 Change::ListBegan => {
-                    self.unseen.insert(kind, self.names(table, kind));
+                    self.unseen.insert(kind, self.known_names(table, kind));
                     false
                 }
                 Change::Set(name, content) => self.set(table, (kind, name), content),
                 Change::Controller(installation) => {
-                    self.listed.insert(kind);
+                    self.listed_kinds.insert(kind);
                     self.inventory.set_installation(installation);
                     false
                 }
                 Change::ListEnded => self.end_list(table, kind, None),
                 Change::Failed(error) if error.code == ErrorCode::PermissionDenied => {
-                    self.unseen.insert(kind, self.names(table, kind));
+                    self.unseen.insert(kind, self.known_names(table, kind));
                     self.end_list(table, kind, Some(Summary::Forbidden(kind.to_owned())))
                 }
                 Change::Failed(error) => {
                     self.outages
                         .insert(kind, error.message.clone().unwrap_or_default());
-                    if self.rejected.is_none() && error.code == ErrorCode::Unauthenticated {
-                        self.rejected = Some(error);
+                    if self.authentication_error.is_none()
+                        && error.code == ErrorCode::Unauthenticated
+                    {
+                        self.authentication_error = Some(error);
                     }
                     false
                 }
             };
         }
-        self.is_outdated = true;
-        if !table.synced && self.listed.len() == self.kinds {
+        self.needs_assessment = true;
+        if !table.synced && self.listed_kinds.len() == self.kind_count {
             self.assess(table);
-            table.sync();
+            table.mark_synced();
             changed = true;
         }
         let outage = self.outages.values().next().cloned().unwrap_or_default();
@@ -281,13 +290,13 @@ impl Tracker {
     }
 
     /// Returns the names of the known objects of a kind.
-    fn names(&self, table: &Table, kind: &'static str) -> HashSet<Arc<str>> {
+    fn known_names(&self, table: &Table, kind: &'static str) -> HashSet<Arc<str>> {
         match kind {
-            EVENT => self.findings.keys().cloned().collect(),
+            EVENT => self.discovery_events.keys().cloned().collect(),
             CLUSTER => self.clusters.keys().cloned().collect(),
             _ => table
                 .of_kind(kind)
-                .map(|(key, _)| Arc::clone(&key.1))
+                .map(|((_, name), _)| Arc::clone(name))
                 .collect(),
         }
     }
@@ -300,7 +309,7 @@ impl Tracker {
         kind: &'static str,
         forbidden: Option<Summary>,
     ) -> bool {
-        self.listed.insert(kind);
+        self.listed_kinds.insert(kind);
         self.outages.remove(kind);
         self.inventory.set_forbidden(kind, forbidden.is_some());
         let gone = self.unseen.remove(kind).unwrap_or_default();
@@ -313,40 +322,41 @@ impl Tracker {
 
     /// Stores an object, or removes it for `None`. Returns whether the table has changed.
     fn set(&mut self, table: &mut Table, key: Key, content: Option<Content>) -> bool {
-        if let Some(unseen) = self.unseen.get_mut(key.0) {
-            unseen.remove(&key.1);
+        let (kind, name) = key;
+        if let Some(unseen) = self.unseen.get_mut(kind) {
+            unseen.remove(&name);
         }
         match content {
-            Some(Content::Finding(event)) => {
-                self.findings.insert(key.1, *event);
+            Some(Content::DiscoveryEvent(event)) => {
+                self.discovery_events.insert(name, *event);
             }
             Some(Content::Summary(content)) => {
                 let (summary, digest) = *content;
-                self.inventory.insert(&key.1, digest);
+                self.inventory.insert(&name, digest);
                 match summary {
                     Summary::Cluster(cluster) => {
-                        self.clusters.insert(key.1, cluster);
+                        self.clusters.insert(name, cluster);
                     }
                     Summary::Machine(mut machine) => {
                         machine.state =
-                            summary::machine_state(&self.inventory, &key.1, clock::now()).into();
-                        return table.set(key, Some(Summary::Machine(machine)));
+                            summary::machine_state(&self.inventory, &name, clock::now()).into();
+                        return table.set((kind, name), Some(Summary::Machine(machine)));
                     }
-                    other => return table.set(key, Some(other)),
+                    other => return table.set((kind, name), Some(other)),
                 }
             }
             None => {
-                self.inventory.remove(key.0, &key.1);
-                match key.0 {
+                self.inventory.remove(kind, &name);
+                match kind {
                     EVENT => {
-                        self.findings.remove(&key.1);
+                        self.discovery_events.remove(&name);
                     }
                     CLUSTER => {
-                        self.clusters.remove(&key.1);
+                        self.clusters.remove(&name);
                     }
                     _ => {}
                 }
-                return table.set(key, None);
+                return table.set((kind, name), None);
             }
         }
         false
@@ -355,10 +365,10 @@ impl Tracker {
     /// Updates the states of clusters and machines, and the overview, which all depend on several
     /// objects. Returns whether the table has changed.
     fn assess(&mut self, table: &mut Table) -> bool {
-        self.is_outdated = false;
+        self.needs_assessment = false;
         // Wait until every kind is listed. With only some of the objects, a cluster could look
         // better or worse than it is.
-        if self.listed.len() < self.kinds {
+        if self.listed_kinds.len() < self.kind_count {
             return false;
         }
         let now = clock::now();
@@ -367,7 +377,8 @@ impl Tracker {
             let Summary::Machine(machine) = summary else {
                 return None;
             };
-            let state = summary::machine_state(&self.inventory, &key.1, now);
+            let (_, name) = key;
+            let state = summary::machine_state(&self.inventory, name, now);
             if machine.state.as_option() == Some(&state) {
                 return None;
             }
@@ -394,7 +405,7 @@ impl Tracker {
         let mut changed = false;
         for (name, cluster) in &self.clusters {
             let events = self
-                .findings
+                .discovery_events
                 .values()
                 .filter(|event| event.involved_object.name.as_deref() == Some(name));
             let addresses = table
@@ -407,17 +418,18 @@ impl Tracker {
                     }
                     _ => None,
                 });
-            let taken: LazyCell<HashSet<NodeAddress>, _> = LazyCell::new(|| addresses.collect());
+            let machine_addresses: LazyCell<HashSet<NodeAddress>, _> =
+                LazyCell::new(|| addresses.collect());
             let [orphan_addresses, already_configured_addresses]: [Vec<String>; 2] =
                 [Reason::Orphan, Reason::AlreadyConfigured].map(|reason| {
                     discovery::addresses(events.clone(), reason)
                         .into_iter()
-                        .filter(|address| !taken.contains(address))
+                        .filter(|address| !machine_addresses.contains(address))
                         .map(|address| address.to_string())
                         .collect()
                 });
-            // `taken` borrows the table, which is written below.
-            drop(taken);
+            // `machine_addresses` borrows the table, which is written below.
+            drop(machine_addresses);
             self.inventory.set_orphans(name, orphan_addresses.clone());
             let cluster = ichor_api::Cluster {
                 state: summary::cluster_state(&self.inventory, name, now).into(),

@@ -27,7 +27,7 @@ impl api::AccessService for Ui {
         } else {
             AccessApproval::Denied
         };
-        access::check(&access_request, approval).map_err(failed)?;
+        access::ensure_decidable(&access_request, approval).map_err(failed)?;
         // A dry run, so that admission rejects a forbidden decision before the user reviews it.
         access::decide(&user.client, &access_request, approval, true)
             .await
@@ -41,15 +41,15 @@ impl api::AccessService for Ui {
             ));
         }
         access_request.spec.approval = approval;
-        dialog.writes(&access_request);
-        let review = dialog.unless_confirmed(&user, request.confirmation.as_option())?;
-        if review.is_none() {
+        dialog.show_manifest(&access_request);
+        let outcome = dialog.check_confirmation(&user, request.confirmation.as_option())?;
+        if outcome.is_confirmed() {
             access::decide(&user.client, &access_request, approval, false)
                 .await
                 .map_err(failed)?;
         }
         Response::ok(api::DecideAccessRequestResponse {
-            review: review.into(),
+            review: outcome.into_review().into(),
             ..Default::default()
         })
     }

@@ -33,7 +33,7 @@ impl api::BackupService for Ui {
             .map_err(failed)?;
         let mut dialog = Dialog::new(&(&name, &backup.spec));
         dialog.say("Ichor takes the first snapshot at once, which shows whether the backup works.");
-        dialog.writes(&backup);
+        dialog.show_manifest(&backup);
         let advice = |tool| {
             format!("{tool} manages the cluster, so this backup probably belongs in Git, too.")
         };
@@ -41,15 +41,15 @@ impl api::BackupService for Ui {
             .review
             .warnings
             .extend(gitops::tool(&cluster.metadata).map(advice));
-        let review = dialog.unless_confirmed(&user, request.confirmation.as_option())?;
-        if review.is_none() {
+        let outcome = dialog.check_confirmation(&user, request.confirmation.as_option())?;
+        if outcome.is_confirmed() {
             let created = object::create(client, &backup, false)
                 .await
                 .map_err(failed)?;
             request_snapshot(client, &created).await.map_err(failed)?;
         }
         Response::ok(api::CreateBackupResponse {
-            review: review.into(),
+            review: outcome.into_review().into(),
             ..Default::default()
         })
     }
@@ -74,14 +74,15 @@ impl api::BackupService for Ui {
 /// Validates the fields of the request, and returns the backup that they describe.
 fn requested_backup(request: &api::CreateBackupRequest) -> Result<NewBackup, ConnectError> {
     let mut bucket = None;
-    if let Some(url) = fields::given(&request.to) {
+    if let Some(url) = fields::non_empty(&request.to) {
         let url = url.parse().map_err(|why| invalid("bucket", why))?;
         bucket = Some((url, fields::name("Secret", &request.credentials_secret)?));
     }
-    let claim = fields::given(&request.claim).map(|claim| fields::name("claim", &claim));
+    let claim = fields::non_empty(&request.claim).map(|claim| fields::name("claim", &claim));
     if bucket.is_some() == claim.is_some() {
         return Err(invalid("destination", "must be either a bucket or a PVC"));
     }
+    // Require either recipients or an explicit choice of no encryption, but not both.
     if request.recipients.is_empty() != request.no_encryption {
         return Err(invalid(
             "recipient",
@@ -91,12 +92,12 @@ fn requested_backup(request: &api::CreateBackupRequest) -> Result<NewBackup, Con
     Ok(NewBackup {
         cluster: fields::name("cluster", &request.cluster)?,
         bucket,
-        region: fields::given(&request.region),
+        region: fields::non_empty(&request.region),
         ca_bundle: None,
         claim: claim.transpose()?,
         recipients: (!request.no_encryption).then(|| request.recipients.clone()),
         schedule: request.schedule.trim().to_owned(),
-        time_zone: fields::given(&request.time_zone),
+        time_zone: fields::non_empty(&request.time_zone),
         retention: BackupRetention {
             count: Some(request.keep).filter(|count| *count != 0),
             max_age: None,

@@ -14,7 +14,7 @@ use ichor_crds::{BootImage, HardwareDisk, HardwareLink, TalosCluster, TalosMachi
 use kube::ResourceExt as _;
 
 /// Escapes the hidden characters in each text.
-fn texts<'a>(values: impl IntoIterator<Item = &'a String>) -> Vec<String> {
+fn escape_all<'a>(values: impl IntoIterator<Item = &'a String>) -> Vec<String> {
     values.into_iter().map(|value| visible(value)).collect()
 }
 
@@ -40,7 +40,7 @@ pub fn cluster(
     api::ClusterDetails {
         agenda: agenda.into_iter().map(appointment).collect(),
         policies: policies(spec).into(),
-        extensions: texts(schematic.iter().flat_map(Schematic::extensions)),
+        extensions: escape_all(schematic.iter().flat_map(Schematic::extensions)),
         extensions_refusal: text(schematic.as_ref().err()),
         next_kubernetes: kubernetes_releases(approved.iter().copied())
             .and_then(|[next, _]| next.refusals.is_empty().then(|| next.minor.to_string()))
@@ -48,7 +48,7 @@ pub fn cluster(
         version_contract: visible(contract_of(spec)),
         secret: spec.secrets_bundle_ref.name.clone(),
         authorities: authorities.collect(),
-        health_checks: texts(spec.health_checks.iter().map(|check| &check.kind)),
+        health_checks: escape_all(spec.health_checks.iter().map(|check| &check.kind)),
         ..Default::default()
     }
 }
@@ -83,7 +83,12 @@ pub fn machine(machine: &TalosMachine) -> api::MachineDetails {
         links: hardware.links.iter().map(link).collect(),
         labels: labels(machine).collect(),
         upgrade_hold: text(machine.spec.upgrade_hold.as_ref()),
-        unknown_settings: texts(status.settings.iter().flat_map(|record| &record.unknown)),
+        unknown_settings: escape_all(
+            status
+                .settings
+                .iter()
+                .flat_map(|settings| &settings.unknown),
+        ),
         ..Default::default()
     }
 }
@@ -103,9 +108,9 @@ fn image(boot_image: &BootImage) -> api::Image {
         platform: text(boot_image.platform.as_ref()),
         secure_boot: boot_image.secure_boot == Some(true),
         schematic: text(boot_image.schematic.as_ref()),
-        extensions: texts(&content.extensions),
+        extensions: escape_all(&content.extensions),
         overlay: text(content.overlay.as_ref()),
-        kernel_arguments: texts(&content.kernel_arguments),
+        kernel_arguments: escape_all(&content.kernel_arguments),
         ..Default::default()
     }
 }
@@ -117,7 +122,7 @@ fn disk(disk: &HardwareDisk) -> api::Disk {
         model: text(disk.model.as_ref()),
         serial: text(disk.serial.as_ref()),
         has_talos: disk.system == Some(true),
-        contents: texts(&disk.contents),
+        contents: escape_all(&disk.contents),
         ..Default::default()
     }
 }

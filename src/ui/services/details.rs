@@ -51,7 +51,9 @@ pub async fn read(
         let found = find_machine(client, namespace, None, &fields::machine(&object.name)?)
             .await
             .map_err(failed)?;
-        let inventory = overview::of_machine(client, &found).await.map_err(failed)?;
+        let inventory = overview::inventory_for_machine(client, &found)
+            .await
+            .map_err(failed)?;
         let view = machine_view(&found, &inventory, clock::now());
         return Ok(machine_details(
             &found,
@@ -66,7 +68,7 @@ pub async fn read(
             let machines = machines_of(client, namespace, &name)
                 .await
                 .map_err(failed)?;
-            let inventory = overview::of_one_cluster(client, &found, &machines)
+            let inventory = overview::inventory_for_cluster(client, &found, &machines)
                 .await
                 .map_err(failed)?;
             let agenda = inventory.agenda.of(&name, clock::now());
@@ -74,7 +76,7 @@ pub async fn read(
             GetObjectResponse {
                 cluster: described::cluster(&found, &machines, agenda).into(),
                 digest: digest(&found.spec),
-                ..with_view(&view, common_details(client, &found).await)
+                ..add_view(&view, common_details(client, &found).await)
             }
         }
         "TalosOperation" => {
@@ -107,7 +109,7 @@ pub async fn read(
 }
 
 /// Adds the facts and the next step of a view to the details.
-fn with_view(view: &View, details: GetObjectResponse) -> GetObjectResponse {
+fn add_view(view: &View, details: GetObjectResponse) -> GetObjectResponse {
     GetObjectResponse {
         facts: facts(&view.rows),
         next: view.next.clone(),
@@ -149,7 +151,7 @@ fn machine_details(
                 )
             })
             .collect(),
-        ..with_view(&view, details)
+        ..add_view(&view, details)
     }
 }
 

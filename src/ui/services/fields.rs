@@ -7,7 +7,7 @@ use connectrpc::ConnectError;
 use ichor_crds::{MachineRole, NodeAddress};
 
 /// Returns the trimmed text, or `None` if it is empty.
-pub fn given(text: &str) -> Option<String> {
+pub fn non_empty(text: &str) -> Option<String> {
     Some(text.trim())
         .filter(|trimmed| !trimmed.is_empty())
         .map(str::to_owned)
@@ -20,7 +20,7 @@ pub fn name(field: &str, text: &str) -> Result<String, ConnectError> {
 
 /// Validates a cluster's name, which may be left empty.
 pub fn cluster(text: &str) -> Result<Option<String>, ConnectError> {
-    given(text)
+    non_empty(text)
         .map(|cluster| name("cluster", &cluster))
         .transpose()
 }
@@ -37,7 +37,7 @@ pub fn address(field: &str, text: &str) -> Result<NodeAddress, ConnectError> {
 
 /// Parses a machine's role, which may be left empty.
 pub fn role(text: &str) -> Result<Option<MachineRole>, ConnectError> {
-    given(text)
+    non_empty(text)
         .map(|role| serde_json::from_value(role.into()))
         .transpose()
         .map_err(|_| invalid("role", "must be controlplane or worker"))

@@ -34,14 +34,14 @@ const HEARTBEAT: Duration = Duration::from_secs(20);
 const TAIL_MAX: u32 = 10_000;
 
 /// Allows one stream from a machine, until the user's access to the machine expires.
-struct Ticket {
+struct StreamGrant {
     expires_at: Timestamp,
     permit: OwnedSemaphorePermit,
 }
 
-impl Ticket {
+impl StreamGrant {
     /// Waits until the access expires, and holds the permit until then.
-    async fn expiry(self) {
+    async fn hold_until_expiry(self) {
         sleep(elapsed(clock::now(), self.expires_at)).await;
         drop(self.permit);
     }
@@ -53,7 +53,7 @@ impl api::InspectionService for Ui {
         context: RequestContext,
         request: ServiceRequest<'_, api::WatchMachineRequest>,
     ) -> ServiceResult<ServiceStream<api::WatchMachineResponse>> {
-        let (connection, ticket) = Box::pin(self.connect(&context, request.machine)).await?;
+        let (connection, grant) = Box::pin(self.connect(&context, request.machine)).await?;
         let monitor = Monitor::start(connection).await.map_err(failed)?;
         let readings = stream::try_unfold(
             (monitor, Duration::ZERO),
@@ -63,7 +63,7 @@ impl api::InspectionService for Ui {
                 Ok::<_, ConnectError>(Some((vitals_message(vitals), (monitor, VITALS_INTERVAL))))
             },
         );
-        Response::stream_ok(readings.take_until(ticket.expiry()))
+        Response::stream_ok(readings.take_until(grant.hold_until_expiry()))
     }
 
     async fn follow_log(
@@ -74,8 +74,8 @@ impl api::InspectionService for Ui {
         if request.tail > TAIL_MAX {
             return Err(invalid("tail", format!("must be at most {TAIL_MAX}")));
         }
-        let (connection, ticket) = Box::pin(self.connect(&context, request.machine)).await?;
-        let first = api::FollowLogResponse {
+        let (connection, grant) = Box::pin(self.connect(&context, request.machine)).await?;
+        let log_names_message = api::FollowLogResponse {
             logs: live::log_names(&connection).await.map_err(failed)?,
             ..Default::default()
         };
@@ -83,8 +83,8 @@ impl api::InspectionService for Ui {
             .await
             .map_err(failed)?;
         let batches = stream::try_unfold(log, next_batch);
-        let messages = stream::iter([Ok(first)]).chain(batches);
-        Response::stream_ok(messages.take_until(ticket.expiry()))
+        let messages = stream::iter([Ok(log_names_message)]).chain(batches);
+        Response::stream_ok(messages.take_until(grant.hold_until_expiry()))
     }
 
     async fn get_configuration(
@@ -109,7 +109,7 @@ impl Ui {
         &self,
         context: &RequestContext,
         name: &str,
-    ) -> Result<(Connection, Ticket), ConnectError> {
+    ) -> Result<(Connection, StreamGrant), ConnectError> {
         let user = self.user(context)?;
         let name = fields::machine(name)?;
         let machine = find_machine(&user.client, &self.namespace, None, &name)
@@ -126,7 +126,7 @@ impl Ui {
         let dialer = live::dialer(self.may_dial_local_addresses());
         let connection = access.connect(&machine, &dialer).await.map_err(failed)?;
         let expires_at = access.expires_at;
-        Ok((connection, Ticket { expires_at, permit }))
+        Ok((connection, StreamGrant { expires_at, permit }))
     }
 }
 

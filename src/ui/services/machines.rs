@@ -6,12 +6,12 @@ use crate::actions::api::error::ActionError;
 use crate::actions::api::find::{find_machine, find_new_machine};
 use crate::actions::api::object;
 use crate::actions::machine::approval::{
-    self, ApprovalRequest, Installation, TYPED, confirms_fingerprint, hardware_rows,
+    self, ApprovalRequest, Installation, MIN_TYPED_CHARS, confirms_fingerprint, hardware_rows,
 };
 use crate::actions::machine::discovery;
 use crate::actions::machine::register::register_address;
 use crate::actions::text::rows::visible;
-use crate::ui::dialog::Dialog;
+use crate::ui::dialog::{Dialog, Outcome};
 use crate::ui::error::{failed, invalid};
 use crate::ui::state::Ui;
 use connectrpc::{RequestContext, Response, ServiceRequest, ServiceResult};
@@ -19,7 +19,7 @@ use ichor_api as api;
 use ichor_crds::{Approval, TalosMachine};
 
 /// The advice for a typed fingerprint that does not match.
-const OTHER_FINGERPRINT: &str = "Talos issues a new certificate at each boot, so use the last line \"server certificate issued\" on the console. \
+const FINGERPRINT_MISMATCH_ADVICE: &str = "Talos issues a new certificate at each boot, so use the last line \"server certificate issued\" on the console. \
     If they still differ after Look for machines, another machine may be responding at its address";
 
 impl api::MachineService for Ui {
@@ -32,8 +32,9 @@ impl api::MachineService for Ui {
         let request = request.to_owned_message();
         let client = &user.client;
         let name = fields::name("cluster", &request.cluster)?;
-        let mut review = None;
-        if let Some(address) = fields::given(&request.address) {
+        // Without a new address, the spec stays as it is, so there is nothing to confirm.
+        let mut outcome = Outcome::Confirmed;
+        if let Some(address) = fields::non_empty(&request.address) {
             let address = fields::address("address", &address)?;
             // This copy is only changed for the review. `register_address` does the write.
             let mut cluster = find_cluster(client, &self.namespace, Some(&name))
@@ -47,21 +48,21 @@ impl api::MachineService for Ui {
                 .push(address.to_string());
             let mut dialog = Dialog::new(&address.to_string());
             dialog.say(format!("Ichor adds {address} to the discovery of cluster {name}, and looks for a machine there. The machine is not changed."));
-            dialog.writes(&cluster);
-            review = dialog.unless_confirmed(&user, request.confirmation.as_option())?;
-            if review.is_none() {
+            dialog.show_manifest(&cluster);
+            outcome = dialog.check_confirmation(&user, request.confirmation.as_option())?;
+            if outcome.is_confirmed() {
                 register_address(client, &self.namespace, &name, address)
                     .await
                     .map_err(failed)?;
             }
         }
-        if review.is_none() {
+        if outcome.is_confirmed() {
             discovery::request(client, &self.namespace, &name)
                 .await
                 .map_err(failed)?;
         }
         Response::ok(api::DiscoverMachinesResponse {
-            review: review.into(),
+            review: outcome.into_review().into(),
             ..Default::default()
         })
     }
@@ -83,9 +84,9 @@ impl api::MachineService for Ui {
         let wanted = ApprovalRequest {
             cluster: fields::cluster(&request.cluster)?,
             role: fields::role(&request.role)?,
-            hostname: fields::given(&request.hostname),
-            disk: fields::given(&request.disk),
-            link: fields::given(&request.link),
+            hostname: fields::non_empty(&request.hostname),
+            disk: fields::non_empty(&request.disk),
+            link: fields::non_empty(&request.link),
             addresses: request.addresses.clone(),
             gateways: gateways.collect::<Result<_, _>>()?,
             nameservers: nameservers.collect::<Result<_, _>>()?,
@@ -112,33 +113,33 @@ impl api::MachineService for Ui {
         // the read.
         match object::replace(client, &approved, true).await {
             Err(ActionError::Kube(kube::Error::Api(status))) if status.is_conflict() => {}
-            tested => drop(tested.map_err(failed)?),
+            dry_run => drop(dry_run.map_err(failed)?),
         }
         // The review shows a placeholder, because the user must read the fingerprint from the
         // console [compare-at-the-console].
         approved.spec.maintenance_fingerprint = Some("FINGERPRINT FROM THE CONSOLE".to_owned());
-        dialog.writes(&approved);
+        dialog.show_manifest(&approved);
         let fingerprint = approval.fingerprint.clone();
         dialog.ask(
-            &format!("Type the fingerprint that the machine's console shows, at least {TYPED} characters"),
-            format!("These are not the first {TYPED} characters of the fingerprint that Ichor has seen. {OTHER_FINGERPRINT}"),
+            &format!("Type the fingerprint that the machine's console shows, at least {MIN_TYPED_CHARS} characters"),
+            format!("These are not the first {MIN_TYPED_CHARS} characters of the fingerprint that Ichor has seen. {FINGERPRINT_MISMATCH_ADVICE}"),
             move |typed| confirms_fingerprint(typed, &fingerprint),
         );
-        let (kind, disk) = approval.disk_name();
+        let (identifier_kind, disk) = approval.disk_name();
         let disk = visible(disk);
         dialog.ask(
-            &format!("Type the {kind} of this disk, {disk}"),
-            format!("This is not the {kind} of the disk"),
+            &format!("Type the {identifier_kind} of this disk, {disk}"),
+            format!("This is not the {identifier_kind} of the disk"),
             move |typed| typed == disk,
         );
-        let review = dialog.unless_confirmed(&user, request.confirmation.as_option())?;
-        if review.is_none() {
+        let outcome = dialog.check_confirmation(&user, request.confirmation.as_option())?;
+        if outcome.is_confirmed() {
             Box::pin(approval::approve(client, &machine, &wanted, &approval))
                 .await
                 .map_err(failed)?;
         }
         Response::ok(api::ApproveMachineResponse {
-            review: review.into(),
+            review: outcome.into_review().into(),
             ..Default::default()
         })
     }
@@ -158,15 +159,15 @@ impl api::MachineService for Ui {
         dialog.show(&hardware_rows(&machine));
         dialog.say("Ichor does nothing with a rejected machine. You can approve it later.");
         machine.spec.approval = Approval::Rejected;
-        dialog.writes(&machine);
-        let review = dialog.unless_confirmed(&user, request.confirmation.as_option())?;
-        if review.is_none() {
+        dialog.show_manifest(&machine);
+        let outcome = dialog.check_confirmation(&user, request.confirmation.as_option())?;
+        if outcome.is_confirmed() {
             approval::reject(&user.client, &machine)
                 .await
                 .map_err(failed)?;
         }
         Response::ok(api::RejectMachineResponse {
-            review: review.into(),
+            review: outcome.into_review().into(),
             ..Default::default()
         })
     }

@@ -8,7 +8,7 @@ use crate::actions::operation::{CANCELLING, State, deletion_warnings};
 use crate::actions::view::operation_view;
 use crate::actions::view::plan::Question;
 use crate::runtime::clock;
-use crate::ui::dialog::Dialog;
+use crate::ui::dialog::{Dialog, Outcome};
 use crate::ui::error::{failed, invalid};
 use crate::ui::state::Ui;
 use crate::ui::user::User;
@@ -27,7 +27,8 @@ impl api::ObjectService for Ui {
         _: ServiceRequest<'_, api::ListObjectsRequest>,
     ) -> ServiceResult<api::ListObjectsResponse> {
         let user = self.user(&context)?;
-        // The cache may outlive the user's token, so check the credentials first.
+        // The objects come from a cache, which may outlive the user's token. Check the credentials
+        // first.
         session::authenticate(&user).await?;
         let objects = self.mirrors.list(user, &self.namespace).await?;
         Response::ok(api::ListObjectsResponse {
@@ -42,7 +43,8 @@ impl api::ObjectService for Ui {
         _: ServiceRequest<'_, api::WatchObjectsRequest>,
     ) -> ServiceResult<ServiceStream<api::WatchObjectsResponse>> {
         let user = self.user(&context)?;
-        // The cache may outlive the user's token, so check that the token is still valid.
+        // The objects come from a cache, which may outlive the user's token. A user of the server's
+        // kubeconfig has no token to check.
         if user.authorization.is_some() {
             session::authenticate(&user).await?;
         }
@@ -69,7 +71,7 @@ impl api::ObjectService for Ui {
         let request = request.to_owned_message();
         let client = &user.client;
         let name = fields::name("name", &request.object.name)?;
-        let review = match request.object.kind.as_str() {
+        let outcome = match request.object.kind.as_str() {
             "TalosOperation" => {
                 let found: TalosOperation = details::get(client, &self.namespace, &name).await?;
                 let mut dialog = Dialog::new(&found.uid());
@@ -82,7 +84,7 @@ impl api::ObjectService for Ui {
                         "cancel this operation on that cluster",
                     ));
                 }
-                delete(&user, &found, dialog, &request).await?
+                delete_if_confirmed(&user, &found, dialog, &request).await?
             }
             "MachineReclaim" => {
                 let found: MachineReclaim = details::get(client, &self.namespace, &name).await?;
@@ -90,12 +92,12 @@ impl api::ObjectService for Ui {
                 dialog.say(
                     "Deleting the request withdraws it. A reset that was sent cannot be recalled.",
                 );
-                delete(&user, &found, dialog, &request).await?
+                delete_if_confirmed(&user, &found, dialog, &request).await?
             }
             "TalosConfigPatch" => {
                 let found: TalosConfigPatch = details::get(client, &self.namespace, &name).await?;
-                let dialog = patches::deletion(client, &found).await?;
-                delete(&user, &found, dialog, &request).await?
+                let dialog = patches::deletion_dialog(client, &found).await?;
+                delete_if_confirmed(&user, &found, dialog, &request).await?
             }
             _ => {
                 return Err(invalid(
@@ -105,7 +107,7 @@ impl api::ObjectService for Ui {
             }
         };
         Response::ok(api::DeleteObjectResponse {
-            review: review.into(),
+            review: outcome.into_review().into(),
             ..Default::default()
         })
     }
@@ -113,20 +115,20 @@ impl api::ObjectService for Ui {
 
 /// Deletes the object if the request is confirmed. Otherwise it sends the deletion as a dry run,
 /// and returns the review.
-async fn delete<K: Namespaced + Sync>(
+async fn delete_if_confirmed<K: Namespaced + Sync>(
     user: &User,
     found: &K,
     mut dialog: Dialog,
     request: &api::DeleteObjectRequest,
-) -> Result<Option<api::Review>, ConnectError> {
+) -> Result<Outcome, ConnectError> {
     dialog.review.warnings.extend(gitops::warning(found));
-    let review = dialog.unless_confirmed(user, request.confirmation.as_option())?;
+    let outcome = dialog.check_confirmation(user, request.confirmation.as_option())?;
     let preconditions = Some(Preconditions {
         uid: found.uid(),
         ..Preconditions::default()
     });
     let params = DeleteParams {
-        dry_run: review.is_some(),
+        dry_run: !outcome.is_confirmed(),
         preconditions,
         ..DeleteParams::default()
     };
@@ -135,5 +137,5 @@ async fn delete<K: Namespaced + Sync>(
     bounded("deleting the object", objects.delete(&name, &params))
         .await
         .map_err(failed)?;
-    Ok(review)
+    Ok(outcome)
 }

@@ -1,7 +1,7 @@
 //! Starts, pauses and resumes operations.
 
 use super::fields;
-use super::plan::as_data;
+use super::plan::plan_message;
 use crate::actions::api::cluster::find_cluster;
 use crate::actions::api::find::{find_machine, find_operation, machines_of};
 use crate::actions::api::{creation, object};
@@ -10,10 +10,10 @@ use crate::actions::operation::{self, ClusterRequest, NodeRequest, State};
 use crate::actions::text::rows::visible;
 use crate::actions::view::overview;
 use crate::actions::view::plan::{self, Plan, Question};
-use crate::ui::dialog::Dialog;
+use crate::ui::dialog::{Dialog, Outcome};
 use crate::ui::error::{failed, invalid, not_created};
 use crate::ui::state::Ui;
-use crate::ui::user::{Patient, User};
+use crate::ui::user::{Uninterruptible, User};
 use connectrpc::{ConnectError, RequestContext, Response, ServiceRequest, ServiceResult};
 use ichor_api as api;
 use ichor_core::OperationExt as _;
@@ -39,9 +39,9 @@ impl api::OperationService for Ui {
         } else {
             Box::pin(machine_plan(client, namespace, kind, &request)).await?
         };
-        // A confirmed digest ends with the name that the review showed. Reusing that name makes the
-        // call safe to repeat: if the operation already exists, return it instead of creating
-        // another.
+        // The digest of a review has the form `HASH.NAME`, where `NAME` is the random name of the
+        // operation that the review showed. Reusing that name makes the call safe to repeat: if the
+        // operation already exists, return it instead of creating another.
         if let Some((_, name)) = request.confirmation.digest.split_once('.') {
             let name = fields::name("digest", name)?;
             plan.operation.metadata.name = Some(name.clone());
@@ -58,8 +58,8 @@ impl api::OperationService for Ui {
                 });
             }
         }
-        // A paused operation needs the user, so point to its place in the web UI. For a running
-        // operation, `refusal` below has the message of record 0067.
+        // Another unfinished operation blocks this operation. If the other is paused, the user has
+        // to act, so say where to find it in the web UI. Otherwise `refusal` below has the message.
         let blocker = operation::blocker(client, &plan.operation)
             .await
             .map_err(failed)?;
@@ -88,14 +88,16 @@ impl api::OperationService for Ui {
             self.may_dial_local_addresses(),
         ))
         .await?;
-        let review = dialog.unless_confirmed(&user, request.confirmation.as_option())?;
-        if review.is_some() {
+        let outcome = dialog.check_confirmation(&user, request.confirmation.as_option())?;
+        if !outcome.is_confirmed() {
             return Response::ok(api::CreateOperationResponse {
-                review: review.into(),
+                review: outcome.into_review().into(),
                 ..Default::default()
             });
         }
-        let created = creation::create(client, &plan.operation, |_| true, &mut Patient).await;
+        // The name is random, so any operation with that name was created by this request.
+        let created =
+            creation::create(client, &plan.operation, |_| true, &mut Uninterruptible).await;
         let name = created.map_err(|failure| not_created(*failure))?.name_any();
         Response::ok(api::CreateOperationResponse {
             name,
@@ -122,7 +124,10 @@ impl api::OperationService for Ui {
         }
         if request.now || request.confirm_findings {
             return Response::ok(api::SetOperationPausedResponse {
-                review: release(&user, &found, &request).await?.into(),
+                review: override_wait(&user, &found, &request)
+                    .await?
+                    .into_review()
+                    .into(),
                 ..Default::default()
             });
         }
@@ -132,7 +137,7 @@ impl api::OperationService for Ui {
             operation::failure(&found)
         };
         let mut dialog = Dialog::new(&(found.uid(), failure));
-        let mut review = None;
+        let mut outcome = Outcome::Confirmed;
         // Resuming a failed operation runs the failed step again, so it needs a confirmation
         // (record 0095). A pause and a plain resume need none.
         if let Some(reason) = failure {
@@ -145,15 +150,15 @@ impl api::OperationService for Ui {
                 .review
                 .warnings
                 .extend(operation::resume_warning(&found));
-            review = dialog.unless_confirmed(&user, request.confirmation.as_option())?;
+            outcome = dialog.check_confirmation(&user, request.confirmation.as_option())?;
         }
         if request.paused {
             operation::pause(client, &found).await.map_err(failed)?;
-        } else if review.is_none() {
+        } else if outcome.is_confirmed() {
             operation::resume(client, &found).await.map_err(failed)?;
         }
         Response::ok(api::SetOperationPausedResponse {
-            review: review.into(),
+            review: outcome.into_review().into(),
             ..Default::default()
         })
     }
@@ -161,11 +166,11 @@ impl api::OperationService for Ui {
 
 /// Lets an operation continue outside the maintenance windows (`now`), or despite its failed
 /// preflight checks (`confirm_findings`). Returns the review until the user confirms.
-async fn release(
+async fn override_wait(
     user: &User,
     found: &TalosOperation,
     request: &api::SetOperationPausedRequest,
-) -> Result<Option<api::Review>, ConnectError> {
+) -> Result<Outcome, ConnectError> {
     if request.paused || (request.now && request.confirm_findings) {
         return Err(invalid(
             "paused",
@@ -182,8 +187,9 @@ async fn release(
         dialog.review.warnings.extend(retry);
         // Show what the operation waits for. That may be an older operation, which it would
         // overtake.
-        let waits = operation::message(found).map(|why| format!("Until now: {}", visible(why)));
-        dialog.review.paragraphs.extend(waits);
+        let current_wait =
+            operation::message(found).map(|why| format!("Until now: {}", visible(why)));
+        dialog.review.paragraphs.extend(current_wait);
     } else if findings.is_empty() {
         "The operation waits for no confirmation.".clone_into(&mut dialog.review.refusal);
     } else {
@@ -195,9 +201,9 @@ async fn release(
         .review
         .warnings
         .extend(operation::resume_warning(found));
-    let review = dialog.unless_confirmed(user, request.confirmation.as_option())?;
-    if review.is_some() {
-        return Ok(review);
+    let outcome = dialog.check_confirmation(user, request.confirmation.as_option())?;
+    if !outcome.is_confirmed() {
+        return Ok(outcome);
     }
     if request.now {
         operation::resume_now(&user.client, found)
@@ -208,7 +214,7 @@ async fn release(
             .await
             .map_err(failed)?;
     }
-    Ok(None)
+    Ok(Outcome::Confirmed)
 }
 
 /// Builds the plan for an operation on one machine.
@@ -247,7 +253,7 @@ async fn machine_plan(
     } else {
         node.build(namespace)
     };
-    let inventory = overview::of_machine(client, &machine)
+    let inventory = overview::inventory_for_machine(client, &machine)
         .await
         .map_err(failed)?;
     Plan::node(&machine, &inventory, &node, operation)
@@ -276,7 +282,7 @@ async fn cluster_plan(
             let backup = find_backup(client, namespace, &fields::name("backup", &request.backup)?)
                 .await
                 .map_err(failed)?;
-            let secret = fields::given(&request.identity_secret);
+            let secret = fields::non_empty(&request.identity_secret);
             let plan = Plan::restore_from(&backup, Some(&request.snapshot), secret.as_deref())
                 .map_err(|why| invalid("snapshot", why))?;
             return if backup.spec.cluster_ref.name == name {
@@ -293,14 +299,14 @@ async fn cluster_plan(
         ..MachineTarget::default()
     });
     // An invalid version is only an error for the kinds that take one. That is checked below.
-    let version = plan::version(&request.version);
+    let version = plan::parse_version(&request.version);
     let wanted = ClusterRequest {
         version: version.clone().unwrap_or_default(),
-        image: fields::given(&request.image),
+        image: fields::non_empty(&request.image),
         target,
         max_unavailable: Some(request.max_unavailable).filter(|count| *count != 0),
         prune: if request.prune {
-            plan::obsolete(&cluster)
+            plan::obsolete_objects(&cluster)
         } else {
             Vec::new()
         },
@@ -310,14 +316,14 @@ async fn cluster_plan(
         power_cycle: request.power_cycle,
     };
     let operation = wanted.build(kind, &name, namespace);
-    let built = Request::of(&operation.spec);
-    if let Request::Incomplete(_) = built {
+    let parsed_request = Request::of(&operation.spec);
+    if let Request::Incomplete(_) = parsed_request {
         return Err(invalid(
             "kind",
             "is not one for a whole cluster; name a machine",
         ));
     }
-    if built.kind().version.is_some() {
+    if parsed_request.kind().version.is_some() {
         version.map_err(|why| invalid("version", why))?;
     }
     Ok(Plan::of_cluster(operation, &cluster))
@@ -355,18 +361,19 @@ async fn plan_dialog(
         .map(|(machines, steps)| batch(machines, steps.iter().map(Step::label).collect()));
     let batches: Vec<_> = stages.chain(batches).collect();
     let mut dialog = Dialog::new(&(spec, &batches));
+    // `create_operation` reads the name back from the digest of the confirmation.
     dialog.review.digest = format!("{}.{}", dialog.review.digest, plan.operation.name_any());
     if batches.is_empty() && Kind::of(spec).is_rollout() {
         "No selected machine needs this.".clone_into(&mut dialog.review.refusal);
     }
     dialog.show(&plan.rows);
-    dialog.writes(&plan.operation);
+    dialog.show_manifest(&plan.operation);
     let upgrades = preview.upgrades.iter().map(|upgrade| {
         let [machine, from, to, changes] = upgrade.cells();
         format!("{machine}: {from} to {to}, extensions: {changes}")
     });
     dialog.review.paragraphs = [plan.texts.clone(), upgrades.collect(), preview.changes()].concat();
-    dialog.review.plan = as_data(plan, &preview, &batches).into();
+    dialog.review.plan = plan_message(plan, &preview, &batches).into();
     dialog.review.batches = batches;
     dialog
         .review

@@ -32,8 +32,9 @@ impl api::PatchService for Ui {
         let stored = bounded("reading the patch", patches.get_opt(&name))
             .await
             .map_err(failed)?;
-        // Detect a concurrent edit by the digest of the spec. The resource version would report
-        // false conflicts, because the controller writes the status at any time.
+        // `request.base` is the digest of the spec that the user opened, or empty for a new patch.
+        // The resource version would report false conflicts, because the controller writes the
+        // status at any time.
         let stored_digest = stored
             .as_ref()
             .map(|patch| digest(&patch.spec))
@@ -48,9 +49,10 @@ impl api::PatchService for Ui {
             }));
         }
         let cluster = fields::name("cluster", &request.cluster)?;
-        let (objects, left_out) = config::read_for_preview(client, &self.namespace, Some(&cluster))
-            .await
-            .map_err(failed)?;
+        let (objects, preview_gaps) =
+            config::read_for_preview(client, &self.namespace, Some(&cluster))
+                .await
+                .map_err(failed)?;
         let target = objects
             .target(fields::role(&request.role)?, &request.machines)
             .map_err(failed)?;
@@ -66,27 +68,23 @@ impl api::PatchService for Ui {
         let mut patch = wanted.object(stored.as_ref()).map_err(failed)?;
         patch.metadata.namespace = Some(self.namespace.clone());
         config::test_patch(client, &patch).await.map_err(failed)?;
-        let mut dialog = preview_dialog(
-            objects,
-            patch.clone(),
-            "store the patch",
-            left_out.is_empty(),
-        )
-        .await?;
-        dialog.writes(&patch);
-        dialog.review.warnings.extend(left_out);
+        let may_skip_name = preview_gaps.is_empty();
+        let mut dialog =
+            preview_dialog(objects, patch.clone(), "store the patch", may_skip_name).await?;
+        dialog.show_manifest(&patch);
+        dialog.review.warnings.extend(preview_gaps);
         dialog
             .review
             .warnings
             .extend(stored.as_ref().and_then(gitops::warning));
-        let review = dialog.unless_confirmed(&user, request.confirmation.as_option())?;
-        if review.is_none() {
+        let outcome = dialog.check_confirmation(&user, request.confirmation.as_option())?;
+        if outcome.is_confirmed() {
             config::store_patch(client, &patch, stored.as_ref())
                 .await
                 .map_err(failed)?;
         }
         Response::ok(api::SavePatchResponse {
-            review: review.into(),
+            review: outcome.into_review().into(),
             ..Default::default()
         })
     }
@@ -103,7 +101,7 @@ impl api::PatchService for Ui {
             .await
             .map_err(failed)?;
         let pending = match request.try_again {
-            Some(true) => pending.of_setting(&cluster, Acceptance::TRY_AGAIN),
+            Some(true) => pending.limited_to_setting(&cluster, Acceptance::TRY_AGAIN),
             Some(false) => pending.without_setting(Acceptance::TRY_AGAIN),
             None => pending,
         };
@@ -119,6 +117,7 @@ impl api::PatchService for Ui {
             )
         };
         let mut dialog = Dialog::new(&pending.accept);
+        // Only the review shows the warnings, so the confirming call skips their reads.
         if request.confirmation.as_option().is_none() {
             let warnings = acceptance::warnings(&user.client, &cluster, &pending).await;
             dialog.review.warnings = warnings.iter().map(|text| visible(text)).collect();
@@ -145,16 +144,16 @@ impl api::PatchService for Ui {
             .collect();
         let mut accepted = cluster.clone();
         accepted.spec.accept = pending.accept.iter().cloned().collect();
-        dialog.writes(&accepted);
+        dialog.show_manifest(&accepted);
         dialog.ask_name(Question::name(&name, action));
-        let review = dialog.unless_confirmed(&user, request.confirmation.as_option())?;
-        if review.is_none() {
+        let outcome = dialog.check_confirmation(&user, request.confirmation.as_option())?;
+        if outcome.is_confirmed() {
             acceptance::accept(&user.client, &cluster, &pending)
                 .await
                 .map_err(failed)?;
         }
         Response::ok(api::AcceptChangesResponse {
-            review: review.into(),
+            review: outcome.into_review().into(),
             ..Default::default()
         })
     }
@@ -162,10 +161,13 @@ impl api::PatchService for Ui {
 
 /// Builds the dialog for deleting a patch. It shows how the configurations change without the
 /// patch.
-pub async fn deletion(client: &Client, stored: &TalosConfigPatch) -> Result<Dialog, ConnectError> {
+pub async fn deletion_dialog(
+    client: &Client,
+    stored: &TalosConfigPatch,
+) -> Result<Dialog, ConnectError> {
     let namespace = stored.namespace().unwrap_or_default();
     let cluster = &stored.spec.cluster_ref.name;
-    let (objects, left_out) =
+    let (objects, preview_gaps) =
         match config::read_for_preview(client, &namespace, Some(cluster)).await {
             Ok(read) => read,
             // The patch's cluster may be gone, and the patch must still be deletable.
@@ -182,10 +184,11 @@ pub async fn deletion(client: &Client, stored: &TalosConfigPatch) -> Result<Dial
     // A patch without a cluster applies to no machine, so its preview equals that of a deletion.
     let mut detached = stored.clone();
     detached.spec.cluster_ref.name.clear();
-    let mut dialog = preview_dialog(objects, detached, "delete the patch", false).await?;
+    let may_skip_name = false;
+    let mut dialog = preview_dialog(objects, detached, "delete the patch", may_skip_name).await?;
     // A broken patch must not block the deletion of another patch.
     dialog.review.refusal.clear();
-    dialog.review.warnings.extend(left_out);
+    dialog.review.warnings.extend(preview_gaps);
     Ok(dialog)
 }
 

@@ -3,14 +3,14 @@
 use crate::actions::operation::Preview;
 use crate::actions::text::rows::visible;
 use crate::actions::view::plan::Plan;
-use crate::ui::summary::named;
+use crate::ui::summary::api_name;
 use ichor_api as api;
 use ichor_core::operations::Request;
 use std::collections::{HashMap, HashSet};
 
 /// Combines a plan with its preview. `batches` are the batches that the review shows, in which the
 /// names are already escaped.
-pub fn as_data(plan: &Plan, preview: &Preview, batches: &[api::Batch]) -> api::Plan {
+pub fn plan_message(plan: &Plan, preview: &Preview, batches: &[api::Batch]) -> api::Plan {
     let mut upgrades = upgrades_by_machine(plan, preview);
     let power_cycled: HashSet<_> = preview
         .power_cycled
@@ -31,7 +31,7 @@ pub fn as_data(plan: &Plan, preview: &Preview, batches: &[api::Batch]) -> api::P
     }
     let objects = preview.manifests.iter().map(|object| api::PlannedObject {
         name: visible(&object.name),
-        state: named(object.state),
+        state: api_name(object.state),
         ..Default::default()
     });
     api::Plan {
@@ -71,9 +71,12 @@ fn upgrades_by_machine(plan: &Plan, preview: &Preview) -> HashMap<String, api::P
     }
     if let Request::KubernetesUpgrade(block) = Request::of(&plan.operation.spec) {
         let running = preview.kubernetes.iter();
-        machines.extend(
-            running.map(|(name, runs)| (visible(name), version_change(runs, &block.version))),
-        );
+        machines.extend(running.map(|(name, running_version)| {
+            (
+                visible(name),
+                version_change(running_version, &block.version),
+            )
+        }));
     }
     machines
 }

@@ -11,7 +11,7 @@ use crate::actions::text::rows::visible;
 use crate::ui::dialog::Dialog;
 use crate::ui::error::{failed, invalid, not_created};
 use crate::ui::state::Ui;
-use crate::ui::user::Patient;
+use crate::ui::user::Uninterruptible;
 use connectrpc::{ConnectError, RequestContext, Response, ServiceRequest, ServiceResult};
 use ichor_api as api;
 use ichor_crds::ReclaimPhase;
@@ -28,13 +28,15 @@ impl api::ReclaimService for Ui {
         let wanted = ReclaimRequest {
             address: fields::address("address", &request.address)?,
             cluster: fields::cluster(&request.cluster)?,
-            credential_secret: fields::given(&request.credential_secret)
+            credential_secret: fields::non_empty(&request.credential_secret)
                 .map(|secret| fields::name("credential_secret", &secret))
                 .transpose()?,
             force: request.force,
             force_ungraceful: request.force_ungraceful,
             name: None,
         };
+        // The credential comes from the cluster's secrets bundle, from an existing Secret, or from
+        // a pasted talosconfig. Only a pasted talosconfig has to be stored.
         let talosconfig = match (request.use_cluster_credentials, request.talosconfig.trim()) {
             (true, "") if wanted.cluster.is_some() && wanted.credential_secret.is_none() => None,
             (false, "") if wanted.credential_secret.is_some() => None,
@@ -53,8 +55,10 @@ impl api::ReclaimService for Ui {
             (false, _) => {
                 let text = ichor_certs::file::read(request.talosconfig.as_bytes())
                     .map_err(|why| invalid("talosconfig", why))?;
-                let selected =
-                    talosconfig::select_context(&text, fields::given(&request.context).as_deref());
+                let selected = talosconfig::select_context(
+                    &text,
+                    fields::non_empty(&request.context).as_deref(),
+                );
                 Some(selected.map_err(|why| invalid("talosconfig", why))?)
             }
         };
@@ -62,7 +66,14 @@ impl api::ReclaimService for Ui {
         // The task continues if the user closes the tab. Stopping halfway could leave the Secret
         // with the talosconfig behind.
         let started = tokio::spawn(async move {
-            reclaim::start(&user.client, &namespace, wanted, talosconfig, &mut Patient).await
+            reclaim::start(
+                &user.client,
+                &namespace,
+                wanted,
+                talosconfig,
+                &mut Uninterruptible,
+            )
+            .await
         });
         let started = started
             .await
@@ -82,7 +93,7 @@ impl api::ReclaimService for Ui {
         let user = self.user(&context)?;
         let request = request.to_owned_message();
         let name = fields::name("name", &request.name)?;
-        let mut found = reclaim::resume(&user.client, &self.namespace, &name)
+        let mut found = reclaim::read_existing(&user.client, &self.namespace, &name)
             .await
             .map_err(failed)?
             .request;
@@ -127,15 +138,15 @@ impl api::ReclaimService for Ui {
             .spec
             .confirm_cluster_name
             .clone_from(&consent.cluster_name);
-        dialog.writes(&found);
-        let review = dialog.unless_confirmed(&user, request.confirmation.as_option())?;
-        if review.is_none() {
+        dialog.show_manifest(&found);
+        let outcome = dialog.check_confirmation(&user, request.confirmation.as_option())?;
+        if outcome.is_confirmed() {
             reclaim::confirm_reclaim(&user.client, &found, &consent)
                 .await
                 .map_err(failed)?;
         }
         Response::ok(api::ConfirmReclaimResponse {
-            review: review.into(),
+            review: outcome.into_review().into(),
             ..Default::default()
         })
     }
@@ -149,7 +160,7 @@ impl api::ReclaimService for Ui {
         let request = request.to_owned_message();
         let client = &user.client;
         let name = fields::name("name", &request.name)?;
-        let started = reclaim::resume(client, &self.namespace, &name)
+        let started = reclaim::read_existing(client, &self.namespace, &name)
             .await
             .map_err(failed)?;
         let Next::End(phase) = reclaim::next(&started.request) else {
@@ -157,8 +168,8 @@ impl api::ReclaimService for Ui {
                 "{name} has not ended"
             )));
         };
-        // The user may lack permission to delete the Secret. The MachineReclaim owns it, so
-        // Kubernetes then deletes both together.
+        // A failure is ignored, because the user may lack permission to delete the Secret. The
+        // MachineReclaim owns the Secret, so Kubernetes deletes both together later.
         if let Some(secret) = &started.secret {
             secret.delete().await.ok();
         }

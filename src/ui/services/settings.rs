@@ -1,4 +1,4 @@
-//! Changes the extensions, the windows and the policies of a cluster.
+//! Changes the system extensions, the maintenance windows and the policies of a cluster.
 
 use super::fields;
 use crate::access::Factory;
@@ -21,7 +21,7 @@ use serde_json::{Value, json};
 
 /// Maximum number of attempts to save a cluster. An attempt fails with a conflict if the controller
 /// writes the status at the same time.
-const WRITES_MAX: usize = 5;
+const SAVE_ATTEMPTS_MAX: usize = 5;
 
 impl api::SettingsService for Ui {
     async fn list_extensions(
@@ -67,12 +67,14 @@ impl api::SettingsService for Ui {
         let stored = find_cluster(client, &self.namespace, Some(&name))
             .await
             .map_err(failed)?;
+        // `request.base` is the digest of the spec that the user opened. Empty accepts any spec.
         if !request.base.is_empty() && request.base != digest(&stored.spec) {
             return Err(concurrent_edit());
         }
         let mut cluster = stored.clone();
         if let Some(extensions) = request.extensions.as_option() {
-            cluster.spec.schematic = schematic(client, &stored, &extensions.names).await?;
+            cluster.spec.schematic =
+                schematic_with_extensions(client, &stored, &extensions.names).await?;
         }
         if let Some(policies) = request.policies.as_option() {
             set_policies(&mut cluster.spec, policies);
@@ -95,12 +97,12 @@ impl api::SettingsService for Ui {
                 "{tool} manages this TalosCluster, and would revert the change. Commit its YAML instead."
             );
         }
-        let review = dialog.unless_confirmed(&user, request.confirmation.as_option())?;
-        if review.is_none() {
+        let outcome = dialog.check_confirmation(&user, request.confirmation.as_option())?;
+        if outcome.is_confirmed() {
             save(client, &stored, patch).await?;
         }
         Response::ok(api::SaveClusterResponse {
-            review: review.into(),
+            review: outcome.into_review().into(),
             ..Default::default()
         })
     }
@@ -108,7 +110,7 @@ impl api::SettingsService for Ui {
 
 /// Returns the value of `spec.schematic` that has the named extensions. If the extensions do not
 /// change, the stored text is kept as the user wrote it.
-async fn schematic(
+async fn schematic_with_extensions(
     client: &Client,
     cluster: &TalosCluster,
     names: &[String],
@@ -161,7 +163,7 @@ fn set_policies(spec: &mut TalosClusterSpec, new: &api::Policies) {
     let windows = new.windows.iter().map(|window| MaintenanceWindow {
         schedule: window.schedule.trim().to_owned(),
         duration: window.duration.trim().to_owned(),
-        time_zone: fields::given(&window.time_zone),
+        time_zone: fields::non_empty(&window.time_zone),
     });
     spec.maintenance_windows = windows.collect();
 }
@@ -187,7 +189,7 @@ async fn save(
     stored: &TalosCluster,
     mut patch: Value,
 ) -> Result<(), ConnectError> {
-    for _ in 0..WRITES_MAX {
+    for _ in 0..SAVE_ATTEMPTS_MAX {
         let found = object::find(client, stored).await.map_err(failed)?;
         let is_unchanged = |current: &TalosCluster| {
             current.metadata.uid == stored.metadata.uid && current.spec == stored.spec

@@ -1,5 +1,5 @@
-//! Lists the Talos versions for an upgrade, and saves the running versions in a cluster's spec
-//! afterwards.
+//! Lists the Talos versions to which a cluster can be upgraded, and copies the versions that its
+//! machines run into its spec. An upgrade never edits the spec itself.
 
 use super::fields;
 use crate::actions::api::cluster::find_cluster;
@@ -23,10 +23,14 @@ impl api::VersionService for Ui {
         let cluster = find_cluster(&user.client, &self.namespace, Some(&name))
             .await
             .map_err(failed)?;
-        let allow_local = self.may_dial_local_addresses();
-        let versions = Box::pin(talos_versions(&user.client, &cluster, allow_local))
-            .await
-            .map_err(failed)?;
+        let allow_local_addresses = self.may_dial_local_addresses();
+        let versions = Box::pin(talos_versions(
+            &user.client,
+            &cluster,
+            allow_local_addresses,
+        ))
+        .await
+        .map_err(failed)?;
         Response::ok(api::ListTalosVersionsResponse {
             versions,
             ..Default::default()
@@ -46,6 +50,8 @@ impl api::VersionService for Ui {
             .await
             .map_err(failed)?;
         let edit = running_versions(client, &cluster).await.map_err(failed)?;
+        // The edit is empty unless all machines run the same version, and it is newer than the
+        // spec.
         if edit == Edit::default() {
             return Err(ConnectError::failed_precondition(
                 "The spec has the versions that run, or the machines run several versions.",
@@ -53,16 +59,17 @@ impl api::VersionService for Ui {
         }
         let mut dialog = Dialog::new(&edit);
         dialog.say("The spec of the cluster gets the versions that all its machines run. No machine changes.");
+        // Only the local copy is edited here, so that the review can show the new spec.
         edit.apply(&mut cluster.spec);
-        dialog.writes(&cluster);
-        let review = dialog.unless_confirmed(&user, request.confirmation.as_option())?;
-        if review.is_none() {
+        dialog.show_manifest(&cluster);
+        let outcome = dialog.check_confirmation(&user, request.confirmation.as_option())?;
+        if outcome.is_confirmed() {
             object::merge(client, &cluster, edit.patch(), "changing the versions")
                 .await
                 .map_err(failed)?;
         }
         Response::ok(api::SaveRunningVersionsResponse {
-            review: review.into(),
+            review: outcome.into_review().into(),
             ..Default::default()
         })
     }
