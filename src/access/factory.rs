@@ -16,9 +16,9 @@ use std::time::Duration;
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// Time limit for an optional check before an upgrade. When it expires, the upgrade goes on
 /// unchecked.
-const LOOK_AHEAD: Duration = Duration::from_secs(5);
+const OPTIONAL_CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum size of a response, in bytes. The list of extensions has about 40 KiB.
-const ANSWER_MAX: usize = 1 << 20;
+const RESPONSE_BYTES_MAX: usize = 1 << 20;
 
 /// An Image Factory.
 #[derive(Debug)]
@@ -89,14 +89,14 @@ impl Factory {
         allow_local_addresses: bool,
     ) -> Result<(), FactoryError> {
         let factory = Self::new(&registration.factory, allow_local_addresses)?;
-        let missing = factory.missing(registration, version).await?;
-        factory.refuse_missing(&missing, version)?;
+        let missing = factory.missing_parts(registration, version).await?;
+        factory.fail_if_missing(&missing, version)?;
         factory.register(registration).await
     }
 
     /// Fails if the factory reports that it lacks a part of a schematic for a Talos version. An
     /// unreachable factory is no error, because the machines may pull from a mirror.
-    pub async fn look_ahead(
+    pub async fn check_schematic_if_reachable(
         registration: &Registration,
         version: &str,
         allow_local_addresses: bool,
@@ -104,15 +104,20 @@ impl Factory {
         let Ok(factory) = Self::new(&registration.factory, allow_local_addresses) else {
             return Ok(());
         };
-        match tokio::time::timeout(LOOK_AHEAD, factory.missing(registration, version)).await {
-            Ok(Ok(missing)) => factory.refuse_missing(&missing, version),
+        match tokio::time::timeout(
+            OPTIONAL_CHECK_TIMEOUT,
+            factory.missing_parts(registration, version),
+        )
+        .await
+        {
+            Ok(Ok(missing)) => factory.fail_if_missing(&missing, version),
             _ => Ok(()),
         }
     }
 
     /// Fails if the factory's list of Talos versions lacks `version`. An unreachable factory is no
     /// error.
-    pub async fn look_for_version(
+    pub async fn check_version_if_reachable(
         url: &str,
         version: &str,
         allow_local_addresses: bool,
@@ -120,7 +125,7 @@ impl Factory {
         let Ok(factory) = Self::new(url, allow_local_addresses) else {
             return Ok(());
         };
-        match tokio::time::timeout(LOOK_AHEAD, factory.versions()).await {
+        match tokio::time::timeout(OPTIONAL_CHECK_TIMEOUT, factory.versions()).await {
             Ok(Ok(offered)) if !offered.iter().any(|offer| offer == version) => {
                 Err(factory.refused(format!("has no Talos {version}. Choose another version")))
             }
@@ -142,7 +147,7 @@ impl Factory {
     }
 
     /// Names the parts of a schematic that the factory does not have for a version.
-    async fn missing(
+    async fn missing_parts(
         &self,
         registration: &Registration,
         version: &str,
@@ -160,7 +165,7 @@ impl Factory {
         Ok(schematic.missing(&extensions, &overlays))
     }
 
-    fn refuse_missing(&self, missing: &[String], version: &str) -> Result<(), FactoryError> {
+    fn fail_if_missing(&self, missing: &[String], version: &str) -> Result<(), FactoryError> {
         match missing {
             [] => Ok(()),
             missing => Err(self.refused(format!(
@@ -175,9 +180,9 @@ impl Factory {
             .client
             .post(format!("{}/schematics", self.url))
             .body(registration.schematic.text());
-        let answer: Registered = self.send(request, "register the schematic").await?;
+        let response: Registered = self.send(request, "register the schematic").await?;
         let id = registration.schematic.id();
-        if answer.id != id {
+        if response.id != id {
             return Err(self.refused(format!(
                 "does not give the schematic the ID {id}. Register it yourself, and name its installer image instead"
             )));
@@ -196,9 +201,9 @@ impl Factory {
         request: reqwest::RequestBuilder,
         what: &str,
     ) -> Result<T, FactoryError> {
-        let failed = |error: reqwest::Error| self.unavailable(cause(&error));
-        let mut answer = request.timeout(TIMEOUT).send().await.map_err(failed)?;
-        let status = answer.status();
+        let failed = |error: reqwest::Error| self.unavailable(root_cause(&error));
+        let mut response = request.timeout(TIMEOUT).send().await.map_err(failed)?;
+        let status = response.status();
         if status.is_server_error() || status == reqwest::StatusCode::TOO_MANY_REQUESTS {
             return Err(self.unavailable(format!("it responds with {status}")));
         }
@@ -206,8 +211,8 @@ impl Factory {
             return Err(self.refused(format!("did not {what}: {status}")));
         }
         let mut body = Vec::new();
-        while body.len() <= ANSWER_MAX
-            && let Some(chunk) = answer.chunk().await.map_err(failed)?
+        while body.len() <= RESPONSE_BYTES_MAX
+            && let Some(chunk) = response.chunk().await.map_err(failed)?
         {
             body.extend(chunk);
         }
@@ -230,7 +235,7 @@ impl Factory {
 }
 
 /// Describes a failed request by its innermost error.
-fn cause(error: &reqwest::Error) -> String {
+fn root_cause(error: &reqwest::Error) -> String {
     if error.is_timeout() {
         return ichor_core::common::text::NO_RESPONSE.to_owned();
     }

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Time limit for establishing a connection.
-const CONNECT: Duration = Duration::from_secs(10);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Creates a client that trusts `own_cas`, or else the public CAs. `read_timeout` limits each wait
 /// for more bytes of a response.
@@ -35,7 +35,7 @@ pub(super) fn client(
         })
         .redirect(reqwest::redirect::Policy::none())
         .user_agent(concat!("ichor/", env!("CARGO_PKG_VERSION")))
-        .connect_timeout(CONNECT)
+        .connect_timeout(CONNECT_TIMEOUT)
         .read_timeout(read_timeout)
         .build()
         .map_err(|error| error.to_string())

@@ -13,24 +13,26 @@ use std::sync::Arc;
 #[derive(Debug)]
 pub(super) struct Trust {
     /// The configured CAs. Empty if the public CAs are trusted.
-    own: Vec<CertificateDer<'static>>,
+    own_cas: Vec<CertificateDer<'static>>,
     /// Verifies ordinary certificate chains.
-    chains: Arc<WebPkiServerVerifier>,
+    chain_verifier: Arc<WebPkiServerVerifier>,
 }
 
 impl Trust {
-    /// Trusts the CAs in `own`. With `None`, trusts the public CAs that browsers trust.
-    pub(super) fn new(own: Option<Vec<CertificateDer<'static>>>) -> Result<Self, String> {
+    /// Trusts the CAs in `own_cas`. With `None`, trusts the public CAs that browsers trust.
+    pub(super) fn new(own_cas: Option<Vec<CertificateDer<'static>>>) -> Result<Self, String> {
         let mut roots = RootCertStore::empty();
-        match &own {
-            Some(own) => drop(roots.add_parsable_certificates(own.iter().cloned())),
+        match &own_cas {
+            Some(own_cas) => drop(roots.add_parsable_certificates(own_cas.iter().cloned())),
             None => roots.extend(webpki_roots::TLS_SERVER_ROOTS.iter().cloned()),
         }
         let provider = Arc::new(ichor_certs::crypto_provider());
-        let chains = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider).build();
+        let chain_verifier =
+            WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider).build();
         Ok(Self {
-            own: own.unwrap_or_default(),
-            chains: chains.map_err(|_| "the CA of the store has no certificate in PEM")?,
+            own_cas: own_cas.unwrap_or_default(),
+            chain_verifier: chain_verifier
+                .map_err(|_| "the CA of the store has no certificate in PEM")?,
         })
     }
 }
@@ -44,8 +46,10 @@ impl ServerCertVerifier for Trust {
         ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        if !self.own.iter().any(|own| own == leaf) {
-            return self.chains.verify_server_cert(leaf, chain, name, ocsp, now);
+        if !self.own_cas.iter().any(|ca| ca == leaf) {
+            return self
+                .chain_verifier
+                .verify_server_cert(leaf, chain, name, ocsp, now);
         }
         // The server presents a configured certificate itself, so only its name and dates are left
         // to check.
@@ -68,7 +72,8 @@ impl ServerCertVerifier for Trust {
         leaf: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.chains.verify_tls12_signature(message, leaf, signed)
+        self.chain_verifier
+            .verify_tls12_signature(message, leaf, signed)
     }
 
     fn verify_tls13_signature(
@@ -77,11 +82,12 @@ impl ServerCertVerifier for Trust {
         leaf: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.chains.verify_tls13_signature(message, leaf, signed)
+        self.chain_verifier
+            .verify_tls13_signature(message, leaf, signed)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.chains.supported_verify_schemes()
+        self.chain_verifier.supported_verify_schemes()
     }
 }
 

@@ -17,7 +17,7 @@ use tokio::time::timeout;
 /// same limit again.
 const TIMEOUT: Duration = Duration::from_secs(3);
 /// Maximum size of a response, in bytes. NUT's own limit for a line is 512 bytes.
-const LINE_MAX: u64 = 1024;
+const LINE_BYTES_MAX: u64 = 1024;
 
 /// Reads the state of a UPS on a new connection.
 pub async fn read(ups: &UpsAddress, allow_local_addresses: bool) -> Result<UpsReading, UpsError> {
@@ -39,9 +39,9 @@ pub async fn read(ups: &UpsAddress, allow_local_addresses: bool) -> Result<UpsRe
     let conversation = async {
         let (stream, _) = select_ok(attempts).await?;
         let mut stream = BufReader::new(stream);
-        let status = ask(&mut stream, ups, STATUS).await?;
-        let runtime = ask(&mut stream, ups, RUNTIME).await;
-        let low_runtime = ask(&mut stream, ups, LOW_RUNTIME).await;
+        let status = get_variable(&mut stream, ups, STATUS).await?;
+        let runtime = get_variable(&mut stream, ups, RUNTIME).await;
+        let low_runtime = get_variable(&mut stream, ups, LOW_RUNTIME).await;
         io::Result::Ok(UpsReading::parse(
             &status,
             &runtime.unwrap_or_default(),
@@ -55,15 +55,20 @@ pub async fn read(ups: &UpsAddress, allow_local_addresses: bool) -> Result<UpsRe
 }
 
 /// Requests one variable of the UPS, and returns the line of the response.
-async fn ask(
+async fn get_variable(
     stream: &mut BufReader<TcpStream>,
     ups: &UpsAddress,
     variable: &str,
 ) -> io::Result<String> {
-    let question = request(ups.name(), variable);
-    stream.write_all(question.as_bytes()).await?;
+    let command = request(ups.name(), variable);
+    stream.write_all(command.as_bytes()).await?;
     let mut line = Vec::new();
-    if stream.take(LINE_MAX).read_until(b'\n', &mut line).await? == 0 {
+    if stream
+        .take(LINE_BYTES_MAX)
+        .read_until(b'\n', &mut line)
+        .await?
+        == 0
+    {
         return Err(io::ErrorKind::UnexpectedEof.into());
     }
     Ok(String::from_utf8_lossy(&line).into_owned())

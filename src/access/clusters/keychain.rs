@@ -1,7 +1,9 @@
-//! Puts the CAs that the status of a cluster names into its secrets bundle [rotate-in-passes].
+//! Builds the secrets bundle of a cluster with the CAs that the cluster uses after a CA rotation
+//! [rotate-in-passes].
 //!
-//! A CA is looked up by its certificate, in the bundle and in the Secrets of its rotations. So the
-//! Secret of the bundle may contain either the old CA or the new CA.
+//! `status.rotatedCAs` has only the certificates of these CAs. Their keys are looked up by
+//! certificate, both in the bundle and in the Secrets of the rotations. It therefore does not
+//! matter whether the stored bundle contains the old CA or the new CA.
 
 use ichor_certs::bundle::{CaPair, Part};
 use ichor_core::config::rotation::{Wanted, in_use};
@@ -29,7 +31,7 @@ pub struct Keychain {
     name: String,
     bundle: Vec<u8>,
     /// The files from the Secrets of rotations, in the format of a bundle.
-    others: Vec<Vec<u8>>,
+    rotation_files: Vec<Vec<u8>>,
 }
 
 impl Keychain {
@@ -38,7 +40,7 @@ impl Keychain {
         Self {
             name: name.to_owned(),
             bundle,
-            others: Vec::new(),
+            rotation_files: Vec::new(),
         }
     }
 
@@ -46,13 +48,16 @@ impl Keychain {
     pub fn add(&mut self, secret: Option<&Secret>) {
         let data = secret.and_then(|secret| secret.data.as_ref());
         let files = [BUNDLE_KEY, PREVIOUS_KEY].map(|key| data?.get(key));
-        self.others
+        self.rotation_files
             .extend(files.into_iter().flatten().map(|file| file.0.clone()));
     }
 
     /// Returns the contents of the rotations' files, and then of the bundle.
     pub fn files(&self) -> impl Iterator<Item = &[u8]> {
-        self.others.iter().chain([&self.bundle]).map(Vec::as_slice)
+        self.rotation_files
+            .iter()
+            .chain([&self.bundle])
+            .map(Vec::as_slice)
     }
 
     /// Returns the CA with this certificate.

@@ -34,13 +34,13 @@ impl Nodes {
     /// Returns the PodDisruptionBudgets that currently allow no disruption, as `NAMESPACE/NAME`.
     pub async fn exhausted_budgets(&self) -> Result<Vec<String>, AccessRefused> {
         let path = "/apis/policy/v1/poddisruptionbudgets";
-        let exhausted = |budget: Budget| {
+        let name_if_exhausted = |budget: Budget| {
             let Budget { metadata, status } = budget;
             let is_exhausted = status.expected_pods > 0 && status.disruptions_allowed == 0;
             let name = format!("{}/{}", metadata.namespace, metadata.name);
             is_exhausted.then(|| bounded(&name, 256))
         };
-        self.list(path, ListParams::default(), BUDGETS_MAX, exhausted)
+        self.list(path, ListParams::default(), BUDGETS_MAX, name_if_exhausted)
             .await
     }
 }

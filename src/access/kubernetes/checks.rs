@@ -26,6 +26,7 @@ impl Nodes {
             has_enough_objects = true;
             check.problem(&object)
         };
+        // The list is `None` if the cluster does not have the kind.
         Ok(match self.list_checked(spec, 1, problem).await? {
             Some(problems) if has_enough_objects => problems.into_iter().next(),
             Some(_) => Some(format!("no {kind} matches the check")),
@@ -43,7 +44,7 @@ impl Nodes {
         &self,
         returned_at: Option<Timestamp>,
     ) -> Result<Vec<String>, AccessRefused> {
-        let mut all = Vec::new();
+        let mut all_problems = Vec::new();
         for preset in &PRESETS {
             let spec = preset.check();
             // This cannot fail: a test verifies that every preset compiles.
@@ -55,20 +56,21 @@ impl Nodes {
                 (!found.is_empty()).then_some(found)
             };
             let found = self.list_checked(&spec, PROBLEMS_MAX, problems).await?;
-            all.extend(found.into_iter().flatten().flatten());
+            all_problems.extend(found.into_iter().flatten().flatten());
         }
-        all.truncate(PROBLEMS_MAX);
-        Ok(all)
+        all_problems.truncate(PROBLEMS_MAX);
+        Ok(all_problems)
     }
 
     /// Whether the CRDs of Longhorn or Rook are installed in the cluster.
     pub async fn has_storage(&self) -> Result<bool, AccessRefused> {
-        // Only the API groups of CRDs contain a dot. One preset checks a built-in kind, which every
-        // cluster has.
-        let custom = PRESETS
+        // Skip the preset that checks a built-in kind, which every cluster has. Among the presets,
+        // only the API versions of CRDs contain a dot.
+        let custom_kinds = PRESETS
             .iter()
-            .filter(|preset| preset.objects.0.contains('.'));
-        for (version, kind) in custom.map(|preset| preset.objects) {
+            .map(|preset| preset.objects)
+            .filter(|(version, _)| version.contains('.'));
+        for (version, kind) in custom_kinds {
             if self.resource(&group_path(version), kind).await?.is_some() {
                 return Ok(true);
             }
@@ -76,12 +78,12 @@ impl Nodes {
         Ok(false)
     }
 
-    /// Lists the objects that a check selects, and collects the results of `keep` until there are
-    /// `enough`. Returns `None` if the cluster does not have the kind.
+    /// Lists the objects that a check selects, and collects at most `limit` results of `keep`.
+    /// Returns `None` if the cluster does not have the kind.
     async fn list_checked<K>(
         &self,
         spec: &HealthCheck,
-        enough: usize,
+        limit: usize,
         keep: impl FnMut(Value) -> Option<K>,
     ) -> Result<Option<Vec<K>>, AccessRefused> {
         let group = group_path(&spec.api_version);
@@ -94,14 +96,14 @@ impl Nodes {
             }
             _ => format!("{group}/{}", resource.name),
         };
-        let which = ListParams {
+        let params = ListParams {
             field_selector: spec
                 .name
                 .as_ref()
                 .map(|name| format!("metadata.name={name}")),
             ..ListParams::default()
         };
-        self.list(&path, which, enough, keep).await.map(Some)
+        self.list(&path, params, limit, keep).await.map(Some)
     }
 
     /// Finds the resource of a kind in the API at the path `group`. Subresources are skipped: their

@@ -24,18 +24,20 @@ use serde_json::{Value, json};
 use std::io::Read as _;
 
 const JOBS: &str = "/apis/batch/v1/namespaces/kube-system/jobs";
-const CORE: &str = "/api/v1/namespaces/kube-system";
+/// The API path for the core objects (Secrets, Pods, Events) of the namespace `kube-system`.
+const KUBE_SYSTEM: &str = "/api/v1/namespaces/kube-system";
 /// Maximum number of objects of one kind that are read, other than Nodes.
-const FEW: usize = 256;
-/// Maximum size of an unpacked release, in bytes.
-const RELEASE_MAX: u64 = 16 << 20;
+const OBJECTS_MAX: usize = 256;
+/// Maximum size of a Helm release after decompression, in bytes. Helm stores each revision of a
+/// release as gzipped JSON in a Secret.
+const RELEASE_BYTES_MAX: u64 = 16 << 20;
 
 impl Nodes {
     /// Reads the DaemonSets of the pod network, and the Nodes.
     pub async fn network(&self) -> Result<Found, AccessRefused> {
         let mut found = Found::default();
         let networks = ListParams::default().labels(&format!("k8s-app in ({NETWORKS})"));
-        let note = |daemon_set: Value| {
+        let add_to_found = |daemon_set: Value| {
             match daemon_set["metadata"]["labels"]["k8s-app"].as_str() {
                 Some("cilium") => {
                     found.agents = Some(Agents::of(&daemon_set))
@@ -49,16 +51,26 @@ impl Nodes {
             }
             Some(())
         };
-        self.list("/apis/apps/v1/daemonsets", networks, FEW, note)
-            .await?;
-        let ready = |node: object::Node| {
+        self.list(
+            "/apis/apps/v1/daemonsets",
+            networks,
+            OBJECTS_MAX,
+            add_to_found,
+        )
+        .await?;
+        let name_and_readiness = |node: object::Node| {
             Some((
                 bounded(&node.metadata.name, 253),
                 node.reports_ready("True"),
             ))
         };
         found.nodes = self
-            .list(NODES, ListParams::default(), super::list::NODES_MAX, ready)
+            .list(
+                NODES,
+                ListParams::default(),
+                super::list::NODES_MAX,
+                name_and_readiness,
+            )
             .await?;
         Ok(found)
     }
@@ -80,8 +92,8 @@ impl Nodes {
         }
         let (namespace, release) = found.release();
         let secrets = Path::new(format!("/api/v1/namespaces/{namespace}/secrets"));
-        let of_release = ListParams::default().labels(&format!("owner=helm,name={release}"));
-        let (status, body) = self.send(secrets.list_metadata(&of_release)).await?;
+        let release_selector = ListParams::default().labels(&format!("owner=helm,name={release}"));
+        let (status, body) = self.send(secrets.list_metadata(&release_selector)).await?;
         if status != StatusCode::OK {
             return Err(self.rejected(status, &body));
         }
@@ -106,11 +118,13 @@ impl Nodes {
                 .await?;
             found.deployed = Some(
                 secret
-                    .and_then(unpack)
+                    .and_then(decode_release)
                     .ok_or_else(|| self.unavailable("the Helm release cannot be decoded"))?,
             );
         }
-        let job_secret: Option<Secret> = self.at(&format!("{CORE}/secrets/{SECRET}")).await?;
+        let job_secret: Option<Secret> =
+            self.at(&format!("{KUBE_SYSTEM}/secrets/{SECRET}")).await?;
+        // The last attempt has stored its base values in the Job's Secret.
         found.base = job_secret.and_then(|secret| secret.data).and_then(|data| {
             Some(Base {
                 values: serde_json::from_slice(&data.get("base.json")?.0).ok()?,
@@ -127,24 +141,33 @@ impl Nodes {
         bundle: &SecretsBundle,
         endpoint: &str,
     ) -> Result<BeforeHelm, AccessRefused> {
-        let own = || ListParams::default().labels(JOB);
-        let kept = |job: PartialObjectMeta| {
+        let helm_job_selector = || ListParams::default().labels(JOB);
+        let name_unless_deleted = |job: PartialObjectMeta| {
             let is_kept = job.metadata.deletion_timestamp.is_none();
             job.metadata
                 .name
                 .filter(|name| is_kept && is_object_name(name))
         };
-        let jobs = self.list(JOBS, own(), FEW, kept).await?;
+        let jobs = self
+            .list(JOBS, helm_job_selector(), OBJECTS_MAX, name_unless_deleted)
+            .await?;
         // A Pod on a machine that is switched off never terminates. So a deleted Pod counts as
         // stopped once its grace period is over.
-        let runs = |pod: Pod| {
+        let if_running = |pod: Pod| {
             let has_ended = matches!(pod.status?.phase.as_deref(), Some("Succeeded" | "Failed"));
             let deleted_at = pod.metadata.deletion_timestamp;
             let is_running =
                 !has_ended && deleted_at.is_none_or(|deadline| deadline.0 > clock::now());
             is_running.then_some(())
         };
-        let running = self.list(&format!("{CORE}/pods"), own(), 1, runs).await?;
+        let running = self
+            .list(
+                &format!("{KUBE_SYSTEM}/pods"),
+                helm_job_selector(),
+                1,
+                if_running,
+            )
+            .await?;
         Ok(BeforeHelm {
             jobs,
             has_running_pod: !running.is_empty(),
@@ -164,7 +187,7 @@ impl Nodes {
         Ok(HelmRun::Gone { deployed_by })
     }
 
-    /// Carries out an action on the Helm Jobs.
+    /// Creates, deletes or cleans up after Helm Jobs, as `ichor_core::cilium` has decided.
     pub async fn helm(&self, action: HelmAction) -> Result<Outcome, AccessRefused> {
         match action {
             HelmAction::None(outcome) => Ok(outcome),
@@ -188,7 +211,7 @@ impl Nodes {
         if let Some(revision) = &abandoned {
             self.delete(&secret_path(revision)).await?;
         }
-        let secrets = Path::new(format!("{CORE}/secrets"));
+        let secrets = Path::new(format!("{KUBE_SYSTEM}/secrets"));
         let (status, _) = self
             .write(secrets.patch(
                 SECRET,
@@ -222,7 +245,7 @@ impl Nodes {
         }
         let remove_kubeconfig = Patch::Merge(json!({"data": {"kubeconfig": null}}));
         match self
-            .write(Path::new(format!("{CORE}/secrets")).patch(
+            .write(Path::new(format!("{KUBE_SYSTEM}/secrets")).patch(
                 SECRET,
                 &PatchParams::default(),
                 &remove_kubeconfig,
@@ -252,21 +275,24 @@ impl Nodes {
         };
         let containers = self
             .list(
-                &format!("{CORE}/pods"),
+                &format!("{KUBE_SYSTEM}/pods"),
                 ListParams::default().labels(&format!("{JOB}={name}")),
                 1,
                 containers,
             )
             .await?
             .pop();
-        let refused = ListParams::default()
+        let failed_creations = ListParams::default()
             .fields(&format!("involvedObject.name={name},reason=FailedCreate"));
         let refusal = match containers {
             Some(_) => None,
             None => self
-                .list(&format!("{CORE}/events"), refused, 1, |event: Event| {
-                    event.message
-                })
+                .list(
+                    &format!("{KUBE_SYSTEM}/events"),
+                    failed_creations,
+                    1,
+                    |event: Event| event.message,
+                )
                 .await?
                 .pop(),
         };
@@ -296,7 +322,7 @@ fn secret_path((namespace, name): &(String, String)) -> String {
 }
 
 /// Decodes the Secret of a Helm revision. Returns the version of the chart and the values.
-fn unpack(secret: Secret) -> Option<(String, Value)> {
+fn decode_release(secret: Secret) -> Option<(String, Value)> {
     #[derive(Deserialize)]
     struct Release {
         chart: Chart,
@@ -309,7 +335,8 @@ fn unpack(secret: Secret) -> Option<(String, Value)> {
     }
 
     let packed = STANDARD.decode(secret.data?.remove("release")?.0).ok()?;
-    let text = std::io::BufReader::new(flate2::read::GzDecoder::new(&packed[..]).take(RELEASE_MAX));
+    let text =
+        std::io::BufReader::new(flate2::read::GzDecoder::new(&packed[..]).take(RELEASE_BYTES_MAX));
     let release: Release = serde_json::from_reader(text).ok()?;
     Some((
         release.chart.metadata["version"].as_str()?.to_owned(),

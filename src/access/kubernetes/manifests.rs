@@ -73,17 +73,17 @@ impl Nodes {
         let inventory: Option<Value> = self.at(&format!("{CONFIG_MAPS}/{INVENTORY}")).await?;
         let ids: Vec<_> = manifests.iter().map(Id::of).collect();
         // Apply these kinds first, because other objects depend on them.
-        let first = [
+        let early_kinds = [
             "Namespace",
             "CustomResourceDefinition",
             "ConfigMap",
             "Secret",
         ];
         manifests.sort_by_key(|manifest| {
-            first
+            early_kinds
                 .iter()
                 .position(|kind| manifest["kind"] == *kind)
-                .unwrap_or(first.len())
+                .unwrap_or(early_kinds.len())
         });
         let mut outcome = Outcome::default();
         for manifest in manifests {
@@ -97,7 +97,8 @@ impl Nodes {
                 done => done?,
             }
         }
-        // An object is obsolete if Talos's inventory lists it and no manifest describes it.
+        // Talos keeps an inventory, a ConfigMap that lists the objects that it has applied. An
+        // object is obsolete if the inventory lists it and no manifest describes it.
         let entries = inventory
             .iter()
             .filter_map(|config_map| config_map["data"].as_object());
@@ -122,9 +123,9 @@ impl Nodes {
     ) -> Result<(), AccessRefused> {
         let mut id = Id::of(&manifest);
         let path = self
-            .collection(manifest["apiVersion"].as_str().unwrap_or_default(), &mut id)
+            .resolve_collection(manifest["apiVersion"].as_str().unwrap_or_default(), &mut id)
             .await?;
-        let live = self.live(path.as_deref(), &id).await?;
+        let live = self.read_live(path.as_deref(), &id).await?;
         if live.as_ref().is_some_and(is_taken_over) {
             outcome.add(TakenOver, &id);
             return Ok(());
@@ -165,7 +166,8 @@ impl Nodes {
                 &PatchParams::default(),
                 &Patch::Merge(change),
             );
-            if self.write(request).await?.0 == StatusCode::CONFLICT {
+            let (status, _) = self.write(request).await?;
+            if status == StatusCode::CONFLICT {
                 return Err(self.unavailable("an object has changed since it was read"));
             }
         }
@@ -183,7 +185,8 @@ impl Nodes {
             None => Missing,
         };
         if let Mode::Update { operation } | Mode::Apply { operation, .. } = mode
-            && let Some((path, live)) = path.as_ref().zip(live.as_ref())
+            && let Some(path) = &path
+            && let Some(live) = &live
         {
             let status = Box::pin(self.mark_if_available(path, live, operation)).await?;
             if !status.is_success() {
@@ -223,12 +226,12 @@ impl Nodes {
                 .map(|preferred| preferred.group_version)
         };
         let path = self
-            .collection(&version.unwrap_or_default(), &mut id)
+            .resolve_collection(&version.unwrap_or_default(), &mut id)
             .await?;
-        let Some((live, path)) = self.live(path.as_deref(), &id).await?.zip(path) else {
+        let Some((live, path)) = self.read_live(path.as_deref(), &id).await?.zip(path) else {
             return Ok(());
         };
-        // Compare with the manifests again, because `collection` has corrected the ID: the
+        // Compare with the manifests again, because `resolve_collection` has corrected the ID: the
         // inventory's key of a cluster-scoped object may contain a namespace.
         if is_taken_over(&live) || wanted.iter().any(|manifest| id.is_of(manifest)) {
             return Ok(());
@@ -268,12 +271,12 @@ impl Nodes {
     ///
     /// Also corrects the namespace in `id` as Talos does: a cluster-scoped object has none, and a
     /// namespaced object without one gets `default`.
-    async fn collection(
+    async fn resolve_collection(
         &self,
         version: &str,
         id: &mut Id,
     ) -> Result<Option<String>, AccessRefused> {
-        let is_plain = |text: &str| {
+        let is_safe_in_path = |text: &str| {
             text.bytes()
                 .all(|byte| byte.is_ascii_alphanumeric() || b"-_.:@".contains(&byte))
                 && !text.starts_with('.')
@@ -281,7 +284,7 @@ impl Nodes {
         let is_valid = version
             .split('/')
             .chain([id.namespace.as_str(), &id.name])
-            .all(is_plain);
+            .all(is_safe_in_path);
         if version.is_empty() || id.name.is_empty() || !is_valid {
             return Ok(None);
         }
@@ -303,7 +306,7 @@ impl Nodes {
     }
 
     /// Reads an object from the cluster. Returns `None` if the object or its kind does not exist.
-    async fn live(
+    async fn read_live(
         &self,
         collection: Option<&str>,
         id: &Id,

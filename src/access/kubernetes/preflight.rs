@@ -21,23 +21,23 @@ use std::collections::BTreeSet;
 /// control planes, accept no Pods.
 const SPARE_NODES: u32 = 10;
 /// Maximum number of names in each list of unhealthy Nodes.
-const SICK_MAX: usize = 4096;
+const UNHEALTHY_NAMES_MAX: usize = 4096;
 /// Maximum number of budgets that allow no eviction.
 const BUDGETS_MAX: usize = 10_000;
 /// Budgets or Pods per page.
-const PAGE: u32 = 250;
+const PAGE_SIZE: u32 = 250;
 
 impl Nodes {
     /// Reads which Nodes accept Pods, and which Pods would block the drains of a plan.
-    pub async fn for_drains(
+    pub async fn drain_readings(
         &self,
         facts: &Facts<'_>,
     ) -> (Reading<Capacity>, Reading<Vec<Obstacle>>) {
         let drains: Vec<_> = facts.drains().into_iter().map(|(_, nodes)| nodes).collect();
-        let largest = drains.iter().map(Vec::len).max().unwrap_or_default();
+        let largest_batch = drains.iter().map(Vec::len).max().unwrap_or_default();
         let settings = DrainSettings::of(Some(facts.cluster));
         let (capacity, obstacles) = tokio::join!(
-            Box::pin(self.capacity(largest)),
+            Box::pin(self.capacity(largest_batch)),
             Box::pin(self.obstacles(&drains, &settings))
         );
         (
@@ -48,8 +48,9 @@ impl Nodes {
         )
     }
 
-    /// Finds the data for which Longhorn or CloudNativePG would block the drains of a plan. Reading
-    /// their objects requires an administrator's access.
+    /// Finds the last replicas of Longhorn volumes and the single instances of CloudNativePG
+    /// databases on the Nodes that a plan drains. Their operators guard them by blocking the drain.
+    /// Reading their objects requires an administrator's access.
     pub async fn guards(&self, facts: &Facts<'_>) -> Result<Vec<Guard>, AccessRefused> {
         let batches: Vec<_> = facts.drains().into_iter().map(|(_, nodes)| nodes).collect();
         let is_drained = |node: &str| batches.iter().flatten().any(|drained| drained == node);
@@ -59,14 +60,14 @@ impl Nodes {
         )?;
         let mut guards = last_replicas(&inventory, &batches);
         for database in &databases {
-            guards.extend(self.guard_of(database).await?);
+            guards.extend(self.database_guard(database).await?);
         }
         Ok(guards)
     }
 
     /// Returns a guard if a database has a single running instance that a PodDisruptionBudget
     /// protects.
-    async fn guard_of(&self, database: &Database) -> Result<Option<Guard>, AccessRefused> {
+    async fn database_guard(&self, database: &Database) -> Result<Option<Guard>, AccessRefused> {
         let Some(pod) = database.only_pod() else {
             return Ok(None);
         };
@@ -88,13 +89,16 @@ impl Nodes {
     /// Lists the schedulable Nodes by their health. The listing stops as soon as more than
     /// `drained` Nodes accept Pods, so its cost does not grow with the cluster.
     pub async fn capacity(&self, drained: usize) -> Result<Capacity, AccessRefused> {
-        let page = u32::try_from(drained).map_or(PAGE, |nodes| PAGE.min(nodes + SPARE_NODES));
-        let which = ListParams::default()
+        let page =
+            u32::try_from(drained).map_or(PAGE_SIZE, |nodes| PAGE_SIZE.min(nodes + SPARE_NODES));
+        let params = ListParams::default()
             .fields("spec.unschedulable=false")
             .limit(page);
+        // `sick` collects the Nodes that are not ready, and `full` the ready Nodes with disk
+        // pressure. Neither counts towards the limit of the listing.
         let mut sick = Vec::new();
         let mut full = Vec::new();
-        let with_room = |node: KubernetesNode| {
+        let name_if_usable = |node: KubernetesNode| {
             let name = node
                 .is_schedulable()
                 .then(|| bounded(node.name(), NAME_MAX))?;
@@ -103,12 +107,14 @@ impl Nodes {
                 (true, true) => &mut full,
                 (false, _) => &mut sick,
             };
-            if others.len() < SICK_MAX {
+            if others.len() < UNHEALTHY_NAMES_MAX {
                 others.push(name);
             }
             None
         };
-        let mut healthy = self.list(NODES, which, drained + 1, with_room).await?;
+        let mut healthy = self
+            .list(NODES, params, drained + 1, name_if_usable)
+            .await?;
         healthy.extend_from_slice(&full);
         Ok(Capacity {
             healthy,
@@ -126,7 +132,7 @@ impl Nodes {
         drains: &[Vec<String>],
         settings: &DrainSettings,
     ) -> Result<Vec<Obstacle>, AccessRefused> {
-        let all = ListParams::default().limit(PAGE);
+        let all = ListParams::default().limit(PAGE_SIZE);
         let closed = |budget: Budget| budget.is_closed().then_some(budget);
         let path = "/apis/policy/v1/poddisruptionbudgets";
         let budgets = self.list_all(path, all, BUDGETS_MAX, closed).await?;
@@ -146,8 +152,8 @@ impl Nodes {
             Obstacle::of(facts, pod.labels(), &budgets, settings)
         };
         let lists = selectors.iter().map(|selector| {
-            let which = ListParams::default().fields(selector);
-            self.list_all("/api/v1/pods", which, PODS_MAX, obstacle)
+            let params = ListParams::default().fields(selector);
+            self.list_all("/api/v1/pods", params, PODS_MAX, obstacle)
         });
         Ok(try_join_all(lists).await?.into_iter().flatten().collect())
     }

@@ -8,12 +8,12 @@ use kube::Client;
 use kube::client::Body;
 use std::time::Duration;
 
-/// Time limit for a server that need not respond, for example because it never has. The limit is
-/// short because a firewall may drop every request, and each visit to the machine then waits this
-/// long.
-const FIRST_TIMEOUT: Duration = Duration::from_secs(3);
+/// Time limit for a server whose silence is no fault: it has never responded to Ichor, or
+/// `spec.accept` allows its port to be closed. A firewall may drop all requests to such a server.
+/// Every reconcile of the machine then waits for the whole limit, so the limit is short.
+const OPTIONAL_RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Maximum size of a response, in bytes. The list of all checks has about 2 kB.
-const BODY_MAX: usize = 16 << 10;
+const BODY_BYTES_MAX: usize = 16 << 10;
 
 impl KubernetesAccess {
     /// Requests `/readyz` from the server that `question` names.
@@ -21,7 +21,7 @@ impl KubernetesAccess {
     /// Each request opens a new connection, because a firewall that blocks new connections leaves
     /// existing ones open. The request uses a certificate from the bundle, because Talos configures
     /// the API server to reject anonymous requests.
-    pub async fn ask(&self, cluster: &Managed, question: Question) -> Probe {
+    pub async fn probe_readyz(&self, cluster: &Managed, question: Question) -> Probe {
         let route = match &question.server {
             Server::Machine(address) => Route::MachineProbe(*address),
             Server::Endpoint(_) => Route::EndpointProbe,
@@ -29,10 +29,10 @@ impl KubernetesAccess {
         let limit = if question.needs_answer {
             TIMEOUT
         } else {
-            FIRST_TIMEOUT
+            OPTIONAL_RESPONSE_TIMEOUT
         };
         let answer = match self.by_bundle(cluster, route) {
-            Ok(client) => match tokio::time::timeout(limit, readyz(&client)).await {
+            Ok(client) => match tokio::time::timeout(limit, get_readyz(&client)).await {
                 Ok(Ok(answer)) => answer,
                 Ok(Err(error)) => Answer::Missing(endpoint::cause(&error).to_owned()),
                 Err(_) => Answer::Missing(endpoint::TIMED_OUT.to_owned()),
@@ -43,7 +43,7 @@ impl KubernetesAccess {
     }
 }
 
-async fn readyz(client: &Client) -> Result<Answer, kube::Error> {
+async fn get_readyz(client: &Client) -> Result<Answer, kube::Error> {
     let request = http::Request::get("/readyz").body(Body::empty());
     let response = client
         .send(request.map_err(kube::Error::HttpError)?)
@@ -51,7 +51,7 @@ async fn readyz(client: &Client) -> Result<Answer, kube::Error> {
     let status = response.status().as_u16();
     // The status code decides. The body only names the failing checks, so an unreadable body is no
     // error.
-    let body = Limited::new(response.into_body(), BODY_MAX)
+    let body = Limited::new(response.into_body(), BODY_BYTES_MAX)
         .collect()
         .await
         .map(Collected::to_bytes)

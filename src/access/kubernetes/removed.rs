@@ -10,16 +10,17 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// Time limit for reading the API server's metrics, which can have many megabytes.
-const TIMEOUT: Duration = Duration::from_mins(1);
-/// Maximum number of bytes that are kept of each line of the metrics, and also the maximum number
-/// of APIs that are collected from them.
-const LIMIT: usize = 1024;
+const METRICS_TIMEOUT: Duration = Duration::from_mins(1);
+/// Maximum number of bytes that are kept of each line of the metrics.
+const LINE_BYTES_MAX: usize = 1024;
+/// Maximum number of APIs that are collected from the metrics.
+const APIS_MAX: usize = 1024;
 
 impl Nodes {
     /// Lists the APIs that `release` removes and that are still in use. An API is in use if it has
     /// objects, or if a client has requested it from the API server that responds at the endpoint.
     pub async fn removed_apis(&self, release: Minor) -> Result<Vec<String>, AccessRefused> {
-        let requested = tokio::time::timeout(TIMEOUT, self.requested_apis(release)).await;
+        let requested = tokio::time::timeout(METRICS_TIMEOUT, self.requested_apis(release)).await;
         let mut found =
             requested.unwrap_or_else(|_| Err(self.unavailable("the metrics take too long")))?;
         for api in stored_apis(release) {
@@ -36,21 +37,21 @@ impl Nodes {
         let failed = |error: kube::Error| self.failed(&error);
         let mut request = http::Request::new(Body::empty());
         *request.uri_mut() = http::Uri::from_static("/metrics");
-        let answer = self.client.send(request).await.map_err(failed)?;
-        if !answer.status().is_success() {
-            return Err(self.rejected(answer.status(), &[]));
+        let response = self.client.send(request).await.map_err(failed)?;
+        if !response.status().is_success() {
+            return Err(self.rejected(response.status(), &[]));
         }
-        let mut body = answer.into_body();
+        let mut body = response.into_body();
         let mut line = Vec::new();
         let mut found = BTreeSet::new();
         while let Some(frame) = body.frame().await {
             let data = frame.map_err(failed)?.into_data().unwrap_or_default();
             for part in data.split_inclusive(|byte| *byte == b'\n') {
                 line.extend_from_slice(part);
-                line.truncate(LIMIT);
+                line.truncate(LINE_BYTES_MAX);
                 if part.ends_with(b"\n") {
                     let api = requested_api(&String::from_utf8_lossy(&line), release);
-                    if found.len() < LIMIT {
+                    if found.len() < APIS_MAX {
                         found.extend(api);
                     }
                     line.clear();

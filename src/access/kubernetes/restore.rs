@@ -11,11 +11,12 @@ use kube::core::{PartialObjectMeta, Request};
 use serde_json::json;
 
 /// The label selector for the Pods of Ichor's controller.
-const CONTROLLER: &str = "app.kubernetes.io/name=ichor,app.kubernetes.io/component=controller";
+const CONTROLLER_SELECTOR: &str =
+    "app.kubernetes.io/name=ichor,app.kubernetes.io/component=controller";
 /// The values of the label `k8s-app` for kube-proxy, the common pod networks and the cluster's DNS.
 /// They are in the order of their dependencies: the DNS needs a pod network, which needs
 /// kube-proxy.
-pub(super) const NETWORK: [&str; 7] = [
+pub(super) const NETWORK_APPS: [&str; 7] = [
     "kube-proxy",
     "flannel",
     "cilium",
@@ -39,9 +40,9 @@ impl Nodes {
     /// its namespace. Then deletes the controller's Pods, because a controller reads this Lease
     /// only when it becomes the leader.
     pub async fn mark_restore(&self) -> Result<(), AccessRefused> {
-        let leaders = ListParams::default().fields("metadata.name=ichor-controller");
+        let by_name = ListParams::default().fields("metadata.name=ichor-controller");
         let leaders = self
-            .list_ids("/apis/coordination.k8s.io/v1/leases", leaders)
+            .list_ids("/apis/coordination.k8s.io/v1/leases", by_name)
             .await?;
         for ObjectId { namespace, .. } in leaders {
             let mark = json!({
@@ -60,24 +61,24 @@ impl Nodes {
             ))
             .await?;
         }
-        self.delete_pods(CONTROLLER).await
+        self.delete_pods(CONTROLLER_SELECTOR).await
     }
 
     /// Returns the names of the Nodes whose last heartbeat is older than `since`.
     pub async fn silent_nodes(&self, since: Timestamp) -> Result<Vec<String>, AccessRefused> {
-        let silent = |lease: Lease| {
+        let name_if_silent = |lease: Lease| {
             let name = lease.metadata.name.filter(|name| is_object_name(name))?;
             (lease.spec?.renew_time?.0 < since).then_some(name)
         };
         let path = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases";
-        self.list(path, ListParams::default(), OBJECTS_MAX, silent)
+        self.list(path, ListParams::default(), OBJECTS_MAX, name_if_silent)
             .await
     }
 
     /// Deletes the Pods of kube-proxy, the pod network and the DNS, so that their controllers
     /// replace them.
     pub async fn restart_network(&self) -> Result<(), AccessRefused> {
-        self.delete_pods(&format!("k8s-app in ({})", NETWORK.join(",")))
+        self.delete_pods(&format!("k8s-app in ({})", NETWORK_APPS.join(",")))
             .await
     }
 
@@ -108,7 +109,7 @@ impl Nodes {
     async fn list_ids(
         &self,
         path: &str,
-        which: ListParams,
+        params: ListParams,
     ) -> Result<Vec<ObjectId>, AccessRefused> {
         let keep = |object: PartialObjectMeta| {
             let namespace = object.metadata.namespace?;
@@ -121,6 +122,6 @@ impl Nodes {
                 uid,
             })
         };
-        self.list(path, which, OBJECTS_MAX, keep).await
+        self.list(path, params, OBJECTS_MAX, keep).await
     }
 }

@@ -1,6 +1,6 @@
 //! Reads and restarts the workloads that a rotation of the Kubernetes CA affects.
 
-use super::restore::{NETWORK, OBJECTS_MAX};
+use super::restore::{NETWORK_APPS, OBJECTS_MAX};
 use super::{AccessRefused, Nodes};
 use ichor_core::operations::steps::{Pods, Workload, WorkloadKind};
 use ichor_crds::is_object_name;
@@ -59,7 +59,7 @@ impl Nodes {
         restarted_at: Timestamp,
     ) -> Result<Pods, AccessRefused> {
         Ok(Pods {
-            outdated_namespaces: self.without_root_ca(certificate).await?,
+            outdated_namespaces: self.namespaces_without_ca(certificate).await?,
             workloads: self.network_workloads(&restarted_at.to_string()).await?,
         })
     }
@@ -91,7 +91,7 @@ impl Nodes {
     }
 
     /// Returns the namespaces whose ConfigMap `kube-root-ca.crt` does not contain `certificate`.
-    async fn without_root_ca(&self, certificate: &str) -> Result<Vec<String>, AccessRefused> {
+    async fn namespaces_without_ca(&self, certificate: &str) -> Result<Vec<String>, AccessRefused> {
         let outdated = |map: ConfigMap| {
             let published = map
                 .data
@@ -107,20 +107,21 @@ impl Nodes {
                 .namespace
                 .filter(|namespace| is_object_name(namespace))
         };
-        let which = ListParams::default().fields("metadata.name=kube-root-ca.crt");
-        self.list("/api/v1/configmaps", which, OBJECTS_MAX, outdated)
+        let params = ListParams::default().fields("metadata.name=kube-root-ca.crt");
+        self.list("/api/v1/configmaps", params, OBJECTS_MAX, outdated)
             .await
     }
 
-    /// Lists the workloads of the network, in the order of [`NETWORK`].
+    /// Lists the workloads of the network, in the order of [`NETWORK_APPS`].
     async fn network_workloads(&self, restarted_at: &str) -> Result<Vec<Workload>, AccessRefused> {
         let mut ranked = Vec::new();
-        for (kind, counts) in WORKLOADS {
+        for (kind, count_fields) in WORKLOADS {
             let keep = |object: Value| {
                 let meta = &object["metadata"];
                 let status = &object["status"];
                 let template = &object["spec"]["template"]["metadata"];
                 let labels = &template["labels"];
+                // Cilium's operator has its own label, and is ranked with Cilium's agents.
                 let app = match labels["io.cilium/app"].as_str() {
                     Some("operator") => "cilium",
                     _ => labels["k8s-app"].as_str()?,
@@ -131,16 +132,16 @@ impl Nodes {
                         .filter(|name| is_object_name(name))
                         .map(str::to_owned)
                 };
-                let [wanted, new, available] =
-                    counts.map(|field| status[field].as_i64().unwrap_or_default());
+                let [desired, updated, available] =
+                    count_fields.map(|field| status[field].as_i64().unwrap_or_default());
                 let is_observed = status["observedGeneration"] == meta["generation"];
-                let rank = NETWORK.iter().position(|known| *known == app)?;
+                let rank = NETWORK_APPS.iter().position(|known| *known == app)?;
                 let workload = Workload {
                     kind,
                     namespace: name("namespace")?,
                     name: name("name")?,
                     is_restarted: template["annotations"][RESTARTED_AT] == restarted_at,
-                    is_rolled_out: is_observed && new >= wanted && available >= wanted,
+                    is_rolled_out: is_observed && updated >= desired && available >= desired,
                 };
                 Some((rank, workload))
             };

@@ -21,7 +21,7 @@ use tokio::sync::Semaphore;
 const ATTEMPTS: usize = 3;
 
 /// Limits the number of whole Nodes in memory.
-static WHOLE_NODES: Semaphore = Semaphore::const_new(4);
+static WHOLE_NODE_SLOTS: Semaphore = Semaphore::const_new(4);
 
 /// A Node that keeps all unknown fields, so that an update does not lose them.
 #[derive(Default, Deserialize, Serialize)]
@@ -68,7 +68,7 @@ impl Nodes {
     /// Nodes can be selected by labels but not by taints.
     pub async fn add_taint(&self, node: &OwnNode, key: &str) -> Result<(), AccessRefused> {
         self.check_unique(node).await?;
-        self.replace(&node.name, &node.uid, |whole| {
+        self.edit_node(&node.name, &node.uid, |whole| {
             whole.metadata.labels.insert(key.to_owned(), YES.to_owned());
             whole.spec.taints.retain(|taint| taint.key != key);
             whole.spec.taints.push(Taint {
@@ -87,7 +87,7 @@ impl Nodes {
         uid: &str,
         key: &str,
     ) -> Result<(), AccessRefused> {
-        self.replace(name, uid, |whole| {
+        self.edit_node(name, uid, |whole| {
             whole.metadata.labels.remove(key);
             whole.spec.taints.retain(|taint| taint.key != key);
         })
@@ -100,8 +100,9 @@ impl Nodes {
         node: &OwnNode,
         wanted: &NodeSettings,
     ) -> Result<(), AccessRefused> {
-        self.replace(&node.name, &node.uid, |whole| {
+        self.edit_node(&node.name, &node.uid, |whole| {
             let annotations = &mut whole.metadata.annotations;
+            // The annotation lists the taints that Ichor has set earlier.
             let own = annotations.get(OWN_TAINTS).map_or("", String::as_str);
             if let Some((taints, own)) = wanted.change_taints(&whole.spec.taints, own) {
                 whole.spec.taints = taints;
@@ -113,14 +114,14 @@ impl Nodes {
 
     /// Reads a Node, applies `edit` and writes the Node back, retrying after a conflict. Fails if
     /// the Node no longer has this `uid`.
-    async fn replace(
+    async fn edit_node(
         &self,
         name: &str,
         uid: &str,
         edit: impl Fn(&mut WholeNode),
     ) -> Result<(), AccessRefused> {
         // The semaphore is never closed.
-        let _slot = WHOLE_NODES.acquire().await.ok();
+        let _slot = WHOLE_NODE_SLOTS.acquire().await.ok();
         for _ in 0..ATTEMPTS {
             let mut whole = self.get_as::<WholeNode>(name).await?.unwrap_or_default();
             if whole.metadata.uid != uid {

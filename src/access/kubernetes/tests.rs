@@ -288,7 +288,7 @@ async fn requests_for_a_batch(size: usize) -> usize {
         }
     };
     tokio::select! {
-        (capacity, obstacles) = Box::pin(nodes.for_drains(&facts)) => assert!(capacity.is_ok() && obstacles.is_ok(), "{capacity:?} {obstacles:?}"),
+        (capacity, obstacles) = Box::pin(nodes.drain_readings(&facts)) => assert!(capacity.is_ok() && obstacles.is_ok(), "{capacity:?} {obstacles:?}"),
         () = serve => {}
     }
     requests

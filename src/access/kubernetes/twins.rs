@@ -22,24 +22,24 @@ use std::time::{Duration, Instant};
 use tokio::sync::Mutex;
 
 /// Time for which a list may be used again.
-const RECENT: Duration = Duration::from_mins(1);
+const MAX_LIST_AGE: Duration = Duration::from_mins(1);
 
 /// How new the list of Nodes must be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Freshness {
     /// The listing must have started after the search.
     Live,
-    /// An earlier list may be reused for the time [`RECENT`].
+    /// An earlier list may be reused for the time [`MAX_LIST_AGE`].
     Recent,
 }
 
 /// The last list of one cluster's Nodes. The lock is held while a list is requested, so concurrent
 /// searches wait for that request.
 #[derive(Default)]
-pub(super) struct Searches(Mutex<Option<Census>>);
+pub(super) struct Searches(Mutex<Option<Listing>>);
 
 /// One list of all Nodes.
-struct Census {
+struct Listing {
     /// When the listing started.
     listed_at: Instant,
     /// When the number of Nodes was last found unchanged.
@@ -48,7 +48,7 @@ struct Census {
     nodes: Vec<(String, String)>,
 }
 
-impl Census {
+impl Listing {
     fn twin(&self, node: &str, machine: SystemUuid) -> Option<String> {
         let (name, _) = self
             .nodes
@@ -60,7 +60,7 @@ impl Census {
 
 impl Nodes {
     /// Lists all Nodes with their system UUIDs, and which of them have disk pressure.
-    pub async fn all(&self) -> Result<NodeList, AccessRefused> {
+    pub async fn node_list(&self) -> Result<NodeList, AccessRefused> {
         let mut full = Vec::new();
         let keep = |node: Node| {
             let name = bounded(&node.metadata.name, NAME_MAX);
@@ -83,34 +83,35 @@ impl Nodes {
         machine: SystemUuid,
         freshness: Freshness,
     ) -> Result<Option<String>, AccessRefused> {
-        let asked_at = clock::monotonic();
+        let search_started_at = clock::monotonic();
         let mut last = self.searches.0.lock().await;
         let now = clock::monotonic();
-        if let Some(census) = &mut *last {
-            let twin = census.twin(node, machine);
+        if let Some(listing) = &mut *last {
+            let twin = listing.twin(node, machine);
             // Another search started this listing while this search waited for the lock.
-            if census.listed_at >= asked_at {
+            if listing.listed_at >= search_started_at {
                 return Ok(twin);
             }
-            let is_known = census.nodes.iter().any(|(name, _)| name == node);
+            let contains_node = listing.nodes.iter().any(|(name, _)| name == node);
             let may_reuse = freshness == Freshness::Recent
-                && is_known
+                && contains_node
                 && twin.is_none()
-                && now < census.listed_at + RECENT;
-            if may_reuse && census.counted_at >= asked_at {
+                && now < listing.listed_at + MAX_LIST_AGE;
+            // Another search has counted the Nodes while this search waited for the lock.
+            if may_reuse && listing.counted_at >= search_started_at {
                 return Ok(None);
             }
-            if may_reuse && self.count(NODES).await? == Some(census.nodes.len()) {
-                census.counted_at = now;
+            if may_reuse && self.count(NODES).await? == Some(listing.nodes.len()) {
+                listing.counted_at = now;
                 return Ok(None);
             }
         }
-        let nodes = self.all().await?.identities;
-        let census = last.insert(Census {
+        let nodes = self.node_list().await?.identities;
+        let listing = last.insert(Listing {
             listed_at: now,
             counted_at: now,
             nodes,
         });
-        Ok(census.twin(node, machine))
+        Ok(listing.twin(node, machine))
     }
 }

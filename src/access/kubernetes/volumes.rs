@@ -12,11 +12,11 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
-const VOLUMES: &str = "/api/v1/persistentvolumes";
-const LONGHORN: &str = "/apis/longhorn.io/v1beta2";
+const VOLUMES_PATH: &str = "/api/v1/persistentvolumes";
+const LONGHORN_API: &str = "/apis/longhorn.io/v1beta2";
 /// Objects per page. It is larger than the default, because these objects are smaller and often
 /// more numerous than Nodes.
-const PAGE: u32 = 250;
+const PAGE_SIZE: u32 = 250;
 /// Maximum number of objects of each kind.
 const OBJECTS_MAX: usize = 100_000;
 
@@ -33,8 +33,8 @@ impl Nodes {
         }
         let claim = |volume: PersistentVolume| volume.into_claim(external_drivers);
         let claims = self.list_all(
-            VOLUMES,
-            ListParams::default().limit(PAGE),
+            VOLUMES_PATH,
+            ListParams::default().limit(PAGE_SIZE),
             OBJECTS_MAX,
             claim,
         );
@@ -42,8 +42,8 @@ impl Nodes {
         let ceph = self.list_all("/apis/apps/v1/deployments", daemons, OBJECTS_MAX, Some);
         let replicas = async { Ok(self.replicas(|node| wipe.has_node(node)).await) };
         let (claims, ceph, replicas) = tokio::try_join!(claims, ceph, replicas)?;
-        // If only Longhorn's objects cannot be read, still report the claims. Without known
-        // replicas, its claims count as possibly lost.
+        // If only Longhorn's objects cannot be read, still report the PersistentVolumeClaims. Those
+        // on Longhorn then count as possibly lost, because their replicas are unknown.
         let mut inventory = replicas.unwrap_or_else(|error| {
             tracing::warn!(%error, "Longhorn does not say where its replicas are");
             Inventory::default()
@@ -61,8 +61,8 @@ impl Nodes {
     pub async fn csi_claims(&self) -> Result<BTreeSet<String>, AccessRefused> {
         let claim = |volume: PersistentVolume| volume.csi_claim();
         let claims = self.list_all(
-            VOLUMES,
-            ListParams::default().limit(PAGE),
+            VOLUMES_PATH,
+            ListParams::default().limit(PAGE_SIZE),
             OBJECTS_MAX,
             claim,
         );
@@ -76,7 +76,7 @@ impl Nodes {
         matters: impl Fn(&str) -> bool,
     ) -> Result<Inventory, AccessRefused> {
         let mut inventory = Inventory {
-            replicas: self.longhorn("Replica").await?,
+            replicas: self.list_longhorn("Replica").await?,
             ..Inventory::default()
         };
         if inventory
@@ -85,16 +85,19 @@ impl Nodes {
             .any(|replica| matters(replica.node()))
         {
             (inventory.volumes, inventory.nodes, inventory.settings) = tokio::try_join!(
-                self.longhorn("Volume"),
-                self.longhorn("Node"),
-                self.longhorn("Setting")
+                self.list_longhorn("Volume"),
+                self.list_longhorn("Node"),
+                self.list_longhorn("Setting")
             )?;
         }
         Ok(inventory)
     }
 
-    async fn longhorn<T: DeserializeOwned>(&self, kind: &str) -> Result<Vec<T>, AccessRefused> {
-        self.custom(LONGHORN, kind).await
+    async fn list_longhorn<T: DeserializeOwned>(
+        &self,
+        kind: &str,
+    ) -> Result<Vec<T>, AccessRefused> {
+        self.custom(LONGHORN_API, kind).await
     }
 
     /// Lists the objects of a custom resource. The list is empty if the CRD is not installed.
@@ -106,14 +109,14 @@ impl Nodes {
         let Some(resource) = self.resource(api, kind).await? else {
             return Ok(Vec::new());
         };
-        let all = ListParams::default().limit(PAGE);
+        let all = ListParams::default().limit(PAGE_SIZE);
         self.list_all(&format!("{api}/{}", resource.name), all, OBJECTS_MAX, Some)
             .await
     }
 
     /// Finds Longhorn's own Node object for the Kubernetes Node `name`.
     pub async fn longhorn_node(&self, name: &str) -> Result<Option<LonghornNode>, AccessRefused> {
-        let nodes = self.longhorn::<LonghornNode>("Node").await?;
+        let nodes = self.list_longhorn::<LonghornNode>("Node").await?;
         Ok(nodes
             .into_iter()
             .find(|node| node.metadata.name == name && is_object_name(&node.metadata.namespace)))
@@ -122,7 +125,7 @@ impl Nodes {
     /// Asks Longhorn to move all replicas off a node. Also disables scheduling on the node, because
     /// Longhorn rejects the request otherwise.
     pub async fn evacuate(&self, node: &LonghornNode) -> Result<(), AccessRefused> {
-        self.set_longhorn(
+        self.patch_longhorn_node(
             node,
             json!({"allowScheduling": false, "evictionRequested": true}),
         )
@@ -135,7 +138,7 @@ impl Nodes {
         node: &LonghornNode,
         was_schedulable: bool,
     ) -> Result<(), AccessRefused> {
-        self.set_longhorn(
+        self.patch_longhorn_node(
             node,
             json!({"allowScheduling": was_schedulable, "evictionRequested": false}),
         )
@@ -145,24 +148,32 @@ impl Nodes {
     /// Deletes Longhorn's node of a wiped machine, so that Longhorn accepts the machine's new disk
     /// under the same name. Longhorn rejects the deletion while the node has replicas.
     pub async fn delete_longhorn_node(&self, node: &LonghornNode) -> Result<(), AccessRefused> {
-        let request = requests(node).delete(&node.metadata.name, &DeleteParams::default());
+        let request = node_requests(node).delete(&node.metadata.name, &DeleteParams::default());
         match self.write(request).await? {
             (status, _) if status.is_success() || status == StatusCode::NOT_FOUND => Ok(()),
             (status, body) => Err(self.rejected(status, &body)),
         }
     }
 
-    async fn set_longhorn(&self, node: &LonghornNode, spec: Value) -> Result<(), AccessRefused> {
+    async fn patch_longhorn_node(
+        &self,
+        node: &LonghornNode,
+        spec: Value,
+    ) -> Result<(), AccessRefused> {
         let change = Patch::Merge(json!({"spec": spec}));
-        self.change(requests(node).patch(&node.metadata.name, &PatchParams::default(), &change))
-            .await
+        self.change(node_requests(node).patch(
+            &node.metadata.name,
+            &PatchParams::default(),
+            &change,
+        ))
+        .await
     }
 }
 
 /// Returns a request builder for Longhorn's nodes in the namespace of `node`.
-fn requests(node: &LonghornNode) -> Request {
+fn node_requests(node: &LonghornNode) -> Request {
     Request::new(format!(
-        "{LONGHORN}/namespaces/{}/nodes",
+        "{LONGHORN_API}/namespaces/{}/nodes",
         node.metadata.namespace
     ))
 }

@@ -52,9 +52,10 @@ impl Nodes {
         if rollouts.is_empty() {
             return Ok(rollouts);
         }
-        let ready = |node: KubernetesNode| node.is_ready().then(|| bounded(node.name(), 253));
+        let name_if_ready =
+            |node: KubernetesNode| node.is_ready().then(|| bounded(node.name(), 253));
         let ready_nodes = BTreeSet::from_iter(
-            self.list_all(NODES, ListParams::default(), NODES_MAX, ready)
+            self.list_all(NODES, ListParams::default(), NODES_MAX, name_if_ready)
                 .await?,
         );
         for rollout in &mut rollouts {
@@ -62,9 +63,9 @@ impl Nodes {
                 return Err(self.unavailable("a name is not valid"));
             }
             let path = format!("/api/v1/namespaces/{}/pods", rollout.id.namespace);
-            let own = ListParams::default().labels(&rollout.selector);
+            let pod_selector = ListParams::default().labels(&rollout.selector);
             let read = |pod: Value| rollout.pod(&pod, &ready_nodes);
-            rollout.pods = self.list_all(&path, own, NODES_MAX, read).await?;
+            rollout.pods = self.list_all(&path, pod_selector, NODES_MAX, read).await?;
         }
         Ok(rollouts)
     }

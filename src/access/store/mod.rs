@@ -1,7 +1,8 @@
-//! The stores of snapshots: a folder in an S3 bucket or on a disk.
+//! Reads and writes etcd snapshots in a store, which is a folder in an S3 bucket or on a disk.
 //!
-//! A file appears in a store only when it is complete. Each snapshot that Ichor takes has a record,
-//! which is a small JSON file that describes the snapshot.
+//! A file appears in a store only when it is complete. Beside each snapshot, Ichor writes a small
+//! JSON file with the time, the hash, the versions and other metadata of the snapshot. This file is
+//! called the snapshot's record ([`Record`]). Snapshots from other tools have no record.
 
 mod pack;
 mod s3;
@@ -29,8 +30,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio_util::io::{StreamReader, SyncIoBridge};
 
-/// Maximum size of a record, in bytes.
-const RECORD_MAX: u64 = 16 << 10;
+/// Maximum size of a snapshot's metadata file, in bytes.
+const RECORD_BYTES_MAX: u64 = 16 << 10;
+/// Number of metadata files that are read at the same time.
+const CONCURRENT_READS: usize = 8;
 
 /// A failed request to a store. The message contains no credentials, and only the error code from
 /// the store's response.
@@ -60,7 +63,7 @@ pub struct Store {
     /// Whether the bucket has rejected an upload because it had no checksum.
     requires_checksums: Arc<AtomicBool>,
     /// The URL or path of the folder, for messages.
-    place: String,
+    location: String,
     /// The path of the folder, if it is on a disk.
     folder: Option<PathBuf>,
 }
@@ -80,7 +83,7 @@ impl Store {
             files: open(None)?,
             with_checksums: Some(open(Some(Checksum::SHA256))?),
             requires_checksums: Arc::default(),
-            place: format!(
+            location: format!(
                 "{}/{}/{prefix}",
                 bucket.endpoint.trim_end_matches('/'),
                 bucket.name
@@ -91,21 +94,21 @@ impl Store {
 
     /// Opens a folder on a disk.
     pub fn folder(path: &Path) -> Result<Self, StoreError> {
-        let place = path.display().to_string();
-        let files =
-            LocalFileSystem::new_with_prefix(path).map_err(|error| s3::describe(&place, &error))?;
+        let location = path.display().to_string();
+        let files = LocalFileSystem::new_with_prefix(path)
+            .map_err(|error| s3::describe(&location, &error))?;
         Ok(Self {
             files: Arc::new(files.with_fsync(true)),
             with_checksums: None,
             requires_checksums: Arc::default(),
-            place,
+            location,
             folder: Some(path.to_owned()),
         })
     }
 
     /// Returns the URL or path of the folder.
-    pub fn place(&self) -> &str {
-        &self.place
+    pub fn location(&self) -> &str {
+        &self.location
     }
 
     /// Runs `write` without checksums. If that fails and the bucket has asked for checksums, runs
@@ -141,7 +144,7 @@ impl Store {
         Ok(names.map(str::to_owned).collect())
     }
 
-    /// Whether the folder has a snapshot and its record.
+    /// Whether the folder has both a snapshot and its metadata file.
     pub async fn has(&self, snapshot: &str) -> Result<bool, StoreError> {
         let names = self.names().await?;
         Ok(names.iter().any(|name| name == snapshot) && names.contains(&record_of(snapshot)))
@@ -157,8 +160,8 @@ impl Store {
         find_file(&names, given).unwrap_or(given).to_owned()
     }
 
-    /// Lists the newest `limit` snapshots whose names pass `is_wanted`, the newest first. The
-    /// records in `known` are not read again.
+    /// Lists the newest `limit` snapshots whose names pass `is_wanted`, the newest first. Reads the
+    /// metadata file of each snapshot, unless `known` already has its metadata.
     pub async fn list(
         &self,
         is_wanted: impl Fn(&str) -> bool,
@@ -190,8 +193,8 @@ impl Store {
             })
         });
         let mut files: Vec<_> = snapshots.collect();
-        // Records are read only for the files that were stored last. Afterwards, the records give
-        // the exact order.
+        // Each metadata file costs a request, so first choose the newest files by their
+        // modification time. The final order below uses the exact time from the metadata.
         files.sort_by(|left, right| {
             (right.stored_at, &right.name).cmp(&(left.stored_at, &left.name))
         });
@@ -207,7 +210,7 @@ impl Store {
                 Ok::<_, StoreError>(())
             });
         stream::iter(reads.collect::<Vec<_>>())
-            .buffer_unordered(8)
+            .buffer_unordered(CONCURRENT_READS)
             .try_collect::<()>()
             .await?;
         files.sort_by_key(|file| std::cmp::Reverse(file.taken_at()));
@@ -228,10 +231,10 @@ impl Store {
             .collect())
     }
 
-    /// Reads the record of a snapshot. Returns `None` if the file is missing, or is not a valid
-    /// record of this snapshot.
+    /// Reads the metadata file of a snapshot. Returns `None` if the file is missing, is invalid, or
+    /// describes another snapshot.
     pub async fn record(&self, snapshot: &str) -> Result<Option<Record>, StoreError> {
-        let text = self.read(&record_of(snapshot), RECORD_MAX).await?;
+        let text = self.read(&record_of(snapshot), RECORD_BYTES_MAX).await?;
         Ok(text
             .and_then(|text| serde_json::from_slice::<Record>(&text).ok())
             .filter(|record| record.snapshot.name == snapshot && snapshot.len() <= 253)
@@ -265,14 +268,14 @@ impl Store {
             .map_err(|error| match error {
                 object_store::Error::NotFound { .. } => StoreError::new(format!(
                     "{} has no file {snapshot}; ichor backup list shows the snapshots",
-                    self.place
+                    self.location
                 )),
                 error => self.failed(&error),
             })?;
-        let place = self.place.clone();
+        let location = self.location.clone();
         let parts = found
             .into_stream()
-            .map_err(move |error| io::Error::other(s3::describe(&place, &error)));
+            .map_err(move |error| io::Error::other(s3::describe(&location, &error)));
         Ok(SyncIoBridge::new(StreamReader::new(parts)))
     }
 
@@ -282,8 +285,8 @@ impl Store {
         written.map(drop).map_err(|error| self.failed(&error))
     }
 
-    /// Deletes the files of a snapshot. The record is deleted last, so that an interrupted deletion
-    /// never leaves a snapshot without its record.
+    /// Deletes the files of a snapshot. The metadata file is deleted last, so that an interrupted
+    /// deletion never leaves a snapshot without its metadata.
     pub async fn delete(&self, snapshot: &str) -> Result<(), StoreError> {
         for name in [
             objects_of(snapshot),
@@ -310,12 +313,13 @@ impl Store {
         if s3::asks_for_checksum(error) {
             self.requires_checksums.store(true, Ordering::Relaxed);
         }
-        s3::describe(&self.place, error)
+        s3::describe(&self.location, error)
     }
 }
 
-/// Shortens or drops the values of a record that the schema of a status does not allow. A single
-/// such value would make the API server reject the whole status.
+/// Shortens or drops the metadata that the schema of a TalosEtcdBackup's status does not allow. A
+/// single such value would make the API server reject the whole status. The numbers are the limits
+/// of that schema.
 fn within_status_limits(snapshot: Snapshot) -> Snapshot {
     let shorten = |text: Option<String>, limit| text.map(|text| bounded(&text, limit));
     Snapshot {

@@ -13,11 +13,11 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
 /// Size of the parts of an upload: the smallest that S3 accepts.
-const PART: usize = 5 << 20;
+const PART_BYTES: usize = 5 << 20;
 /// Number of parts that are uploaded at the same time.
-const UPLOADS: usize = 2;
+const CONCURRENT_UPLOADS: usize = 2;
 /// The compression level of zstd. Higher levels take much longer and save little space.
-const LEVEL: i32 = 1;
+const ZSTD_LEVEL: i32 = 1;
 
 /// An upload in progress. [`Packing::finish`] completes or cancels it.
 #[derive(Debug)]
@@ -42,7 +42,7 @@ impl Store {
             .map_err(|error| self.failed(&error))?;
         let (sender, parts) = mpsc::channel(4);
         let mut upload = Upload {
-            parts: WriteMultipart::new_with_chunk_size(upload, PART),
+            parts: WriteMultipart::new_with_chunk_size(upload, PART_BYTES),
             store: self.clone(),
             runtime: Handle::current(),
         };
@@ -91,7 +91,7 @@ impl Packing {
 
 /// Compresses the parts of a snapshot into `output`, and verifies the snapshot on the way.
 fn compress(mut parts: mpsc::Receiver<Vec<u8>>, output: impl Write) -> Result<Content> {
-    let mut compressed = zstd::Encoder::new(output, LEVEL)?;
+    let mut compressed = zstd::Encoder::new(output, ZSTD_LEVEL)?;
     let mut checker = Checker::new(None);
     while let Some(part) = parts.blocking_recv() {
         checker.update(&part);
@@ -132,7 +132,7 @@ pub fn encrypt(content: &[u8], recipients: &[String]) -> Result<Vec<u8>> {
     Ok(encrypted.finish()?)
 }
 
-/// A blocking writer for a multipart upload. A write waits until fewer than [`UPLOADS`] parts are
+/// A blocking writer for a multipart upload. A write waits until fewer than [`CONCURRENT_UPLOADS`] parts are
 /// in flight, which bounds the memory.
 struct Upload {
     parts: WriteMultipart,
@@ -143,7 +143,7 @@ struct Upload {
 impl Write for Upload {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.runtime
-            .block_on(self.parts.wait_for_capacity(UPLOADS))
+            .block_on(self.parts.wait_for_capacity(CONCURRENT_UPLOADS))
             .map_err(|error| -> StoreError { self.store.failed(&error) })
             .map_err(io::Error::other)?;
         self.parts.write(bytes);

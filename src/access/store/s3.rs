@@ -17,7 +17,7 @@ use std::time::Duration;
 
 /// Time limit for each wait for bytes of a response. It includes the time to upload a part, because
 /// the response only starts afterwards.
-const READ: Duration = Duration::from_mins(5);
+const READ_TIMEOUT: Duration = Duration::from_mins(5);
 
 /// A bucket with its credentials. The type has no `Debug`, so that the credentials cannot be
 /// logged.
@@ -103,8 +103,8 @@ impl Bucket {
         }
         // The virtual-hosted style puts the bucket in front of the host name. That is not possible
         // with an IP address.
-        let is_virtual = !self.is_path_style && host.parse::<std::net::IpAddr>().is_err();
-        let url = if is_virtual {
+        let is_virtual_hosted = !self.is_path_style && host.parse::<std::net::IpAddr>().is_err();
+        let url = if is_virtual_hosted {
             url.replacen("://", &format!("://{}.", self.name), 1)
         } else {
             url.to_owned()
@@ -118,7 +118,7 @@ impl Bucket {
         }
         let retry = RetryConfig {
             max_retries: 3,
-            retry_timeout: READ,
+            retry_timeout: READ_TIMEOUT,
             ..RetryConfig::default()
         };
         let mut builder = AmazonS3Builder::new();
@@ -133,25 +133,25 @@ impl Bucket {
             .with_region(region)
             .with_access_key_id(&self.keys[0])
             .with_secret_access_key(&self.keys[1])
-            .with_virtual_hosted_style_request(is_virtual)
+            .with_virtual_hosted_style_request(is_virtual_hosted)
             // With TLS, the signature need not cover the content, which saves hashing it.
             .with_unsigned_payload(url.starts_with("https://"))
             .with_endpoint(url)
             // Not every S3 service supports bulk deletion.
             .with_disable_bulk_delete(true)
             .with_retry(retry)
-            .with_http_connector(Connector(self.http()?))
+            .with_http_connector(Connector(self.http_client()?))
             .build()
             .map_err(|error| describe(&self.endpoint, &error))
     }
 
-    fn http(&self) -> Result<reqwest::Client, StoreError> {
+    fn http_client(&self) -> Result<reqwest::Client, StoreError> {
         let roots = self.ca.as_ref().map(|pem| {
             CertificateDer::pem_slice_iter(pem.as_bytes())
                 .flatten()
                 .collect()
         });
-        crate::access::http::client(roots, self.allow_local_addresses, READ)
+        crate::access::http::client(roots, self.allow_local_addresses, READ_TIMEOUT)
             .map_err(StoreError::new)
     }
 }
@@ -206,6 +206,8 @@ pub(super) fn describe(place: &str, error: &object_store::Error) -> StoreError {
             .is_some_and(|failure| is_http && failure.kind() != HttpErrorKind::Connect)
     });
 
+    // Most causes have no error type of their own, so they are recognized by their text. The
+    // boolean says that no connection to the store could be made.
     let (text, is_unreachable) = match error_code {
         Some(code) => (
             format!("{place} responded with {code}{}", remedy(&code)),

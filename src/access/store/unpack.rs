@@ -11,14 +11,14 @@ use std::sync::Arc;
 use tokio::task::spawn_blocking;
 
 /// The first bytes of a file that is encrypted with age.
-const AGE: &[u8] = b"age-encryption.org/";
+const AGE_MAGIC: &[u8] = b"age-encryption.org/";
 /// The first bytes of a file that is compressed with zstd.
-const ZSTD: &[u8] = &[0x28, 0xB5, 0x2F, 0xFD];
+const ZSTD_MAGIC: &[u8] = &[0x28, 0xB5, 0x2F, 0xFD];
 /// Size of the parts in which a snapshot is read, in bytes.
-const PART: usize = 256 << 10;
+const PART_BYTES: usize = 256 << 10;
 /// Maximum size of a decompressed snapshot, in bytes. Without a limit, a small file could expand
 /// without end.
-const SNAPSHOT_MAX: u64 = 16 << 30;
+const SNAPSHOT_BYTES_MAX: u64 = 16 << 30;
 
 /// The error if none of the identities decrypts a file.
 #[derive(Debug, thiserror::Error)]
@@ -65,7 +65,7 @@ impl Identities {
     /// or neither.
     pub fn open<'a>(&self, file: impl Read + 'a) -> Result<Box<dyn Read + 'a>> {
         let mut file = BufReader::new(file);
-        let plain: Box<dyn Read + 'a> = if file.fill_buf()?.starts_with(AGE) {
+        let plain: Box<dyn Read + 'a> = if file.fill_buf()?.starts_with(AGE_MAGIC) {
             ensure!(
                 !self.0.is_empty(),
                 "it is encrypted, and needs an identity of age: --identity FILE, or identitySecretRef"
@@ -81,22 +81,28 @@ impl Identities {
             Box::new(file)
         };
         let mut plain = BufReader::new(plain);
-        Ok(if plain.fill_buf().map_err(unreadable)?.starts_with(ZSTD) {
-            Box::new(zstd::Decoder::with_buffer(plain)?)
-        } else {
-            Box::new(plain)
-        })
+        Ok(
+            if plain
+                .fill_buf()
+                .map_err(unreadable)?
+                .starts_with(ZSTD_MAGIC)
+            {
+                Box::new(zstd::Decoder::with_buffer(plain)?)
+            } else {
+                Box::new(plain)
+            },
+        )
     }
 }
 
 /// Describes an error that occurred while a file was decrypted or decompressed. Errors of the store
 /// and of the operating system are passed on unchanged.
 fn unreadable(error: io::Error) -> anyhow::Error {
-    let is_of_store = error
+    let is_store_error = error
         .get_ref()
         .is_some_and(<dyn std::error::Error + Send + Sync>::is::<StoreError>);
     match error.kind() {
-        _ if is_of_store || error.raw_os_error().is_some() => error.into(),
+        _ if is_store_error || error.raw_os_error().is_some() => error.into(),
         io::ErrorKind::UnexpectedEof => anyhow!("it is truncated"),
         _ => anyhow!("it is truncated or corrupted: {error}"),
     }
@@ -109,7 +115,7 @@ pub struct Packed {
     pub store: Store,
     /// The file name of the snapshot.
     pub name: String,
-    /// The record that was stored with the snapshot, if there is one.
+    /// The metadata file that was stored beside the snapshot, if there is one.
     pub record: Option<Record>,
     /// The keys that decrypt the snapshot.
     pub identities: Identities,
@@ -118,8 +124,9 @@ pub struct Packed {
 }
 
 impl Packed {
-    /// Returns which encryption keys the Secrets in the snapshot need, if the record says so.
-    pub fn keys(&self) -> Option<&RecordedKeys> {
+    /// Returns which encryption keys the Secrets in the snapshot need, if the snapshot's metadata
+    /// says so.
+    pub fn encryption_keys(&self) -> Option<&RecordedKeys> {
         self.record.as_ref()?.encryption.as_ref()
     }
 
@@ -129,13 +136,13 @@ impl Packed {
         let file = self.store.open(&self.name).await?;
         let this = self.clone();
         let read = spawn_blocking(move || {
-            let mut plain = this.identities.open(file)?.take(SNAPSHOT_MAX);
+            let mut plain = this.identities.open(file)?.take(SNAPSHOT_BYTES_MAX);
             let mut checker = Checker::new(this.owner.as_ref());
-            let mut part = Vec::with_capacity(PART);
+            let mut part = Vec::with_capacity(PART_BYTES);
             loop {
                 let size = plain
                     .by_ref()
-                    .take(PART as u64)
+                    .take(PART_BYTES as u64)
                     .read_to_end(&mut part)
                     .map_err(unreadable)?;
                 if size == 0 {
@@ -163,9 +170,9 @@ impl Packed {
 
     /// Copies the snapshot into `folder`, unless a copy is already there, and verifies the copy
     /// [verify-before-wiping]. The copy stays encrypted.
-    pub async fn keep(&self, folder: &Path) -> Result<(Self, Content)> {
-        let was_kept = Self::is_kept(folder, &self.name);
-        if !was_kept {
+    pub async fn copy_and_verify(&self, folder: &Path) -> Result<(Self, Content)> {
+        let had_copy = Self::has_copy_in(folder, &self.name);
+        if !had_copy {
             let mut file = self.store.open(&self.name).await?;
             let this = self.clone();
             let folder = folder.to_owned();
@@ -175,11 +182,11 @@ impl Packed {
                 copy.as_file().sync_all()?;
                 if let Some(record) = &this.record {
                     std::fs::write(
-                        path(&folder, &ichor_core::backup::record_of(&this.name)),
+                        file_path(&folder, &ichor_core::backup::record_of(&this.name)),
                         serde_json::to_vec(record)?,
                     )?;
                 }
-                copy.persist(path(&folder, &this.name))?;
+                copy.persist(file_path(&folder, &this.name))?;
                 anyhow::Ok(())
             });
             copied
@@ -194,7 +201,7 @@ impl Packed {
             Ok(content) => Ok((copy, content)),
             // Do not delete an existing copy. It may be the last one, and the error may come from a
             // wrong identity.
-            Err(error) if was_kept => Err(error),
+            Err(error) if had_copy => Err(error),
             Err(error) => {
                 // Delete the new copy, so that the next attempt downloads the file again. A user
                 // may have repaired it in the store by then.
@@ -205,11 +212,11 @@ impl Packed {
     }
 
     /// Whether `folder` has a copy of the snapshot with this name.
-    pub fn is_kept(folder: &Path, name: &str) -> bool {
-        path(folder, name).is_file()
+    pub fn has_copy_in(folder: &Path, name: &str) -> bool {
+        file_path(folder, name).is_file()
     }
 }
 
-fn path(folder: &Path, name: &str) -> PathBuf {
+fn file_path(folder: &Path, name: &str) -> PathBuf {
     folder.join(super::key(name).as_ref())
 }

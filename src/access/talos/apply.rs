@@ -32,21 +32,21 @@ impl Applied {
         sent: &Rendered,
         what: &str,
     ) -> Self {
-        let quote = without_secrets(sent);
+        let remove_secrets = secret_remover(sent);
         let warnings = result.iter().flat_map(|report| &report.warnings);
         Self {
             warnings: warnings
                 .take(WARNINGS_MAX)
-                .map(|warning| quote(warning))
+                .map(|warning| remove_secrets(warning))
                 .collect(),
-            answer: quoted_answer(result, what, quote),
+            answer: quoted_answer(result, what, remove_secrets),
         }
     }
 }
 
 /// Returns a function that removes the secrets of the configuration `sent` from a text. The secrets
 /// are collected on the first call, so a response without a message costs nothing.
-fn without_secrets(sent: &Rendered) -> impl Fn(&str) -> String {
+fn secret_remover(sent: &Rendered) -> impl Fn(&str) -> String {
     let redactor = LazyCell::new(|| Redactor::of(sent.text()));
     move |text| match &*redactor {
         Some(redactor) => sent.concealed().message(&redactor.quote(text)),
@@ -84,7 +84,7 @@ impl Machine {
             Ok(report) if report.reboots => Ok(DryRun::NeedsReboot),
             Ok(_) => Ok(DryRun::AppliesLive),
             Err(error) if error.kind() == Kind::LeaseLost => Err(error.into()),
-            Err(error) => Ok(DryRun::Failed(error.describe(without_secrets(rendered)))),
+            Err(error) => Ok(DryRun::Failed(error.describe(secret_remover(rendered)))),
         }
     }
 

@@ -34,6 +34,7 @@ impl Machines {
                 Component::Scheduler,
             ] {
                 let status = machine.connection.static_pod(pod.name(), node).await?;
+                // The API server's Pod stands for all static Pods here.
                 lacks_statuses |= pod == Component::ApiServer && status.is_none();
                 if let Some((image, is_ready)) = &status
                     && *is_ready

@@ -18,10 +18,10 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 /// Time limit for all reads of one machine together.
-const LIMIT: Duration = Duration::from_secs(10);
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time to wait after a controller has restarted. A controller that cannot use the configuration
 /// fails again within this time.
-const FIRST_RUN: Duration = Duration::from_secs(1);
+const RESTART_GRACE: Duration = Duration::from_secs(1);
 /// The message for any failed read. It quotes neither Talos's error nor the log.
 const UNREADABLE: &str = "Talos's log controller-runtime or the configuration cannot be read";
 
@@ -33,7 +33,7 @@ impl Machine {
         };
         let lists =
             subnet_lists_of_boot(machine, &LastChange::of(machine), &running, Some(&running));
-        judge_subnets(&self.connection, &lists).await
+        check_subnets(&self.connection, &lists).await
     }
 
     /// Reads the addresses and links that the machine has now.
@@ -43,7 +43,7 @@ impl Machine {
 
     /// Reads from Talos's log `controller-runtime` which controllers fail.
     pub async fn controller_log(&self) -> ControllerLog {
-        match timeout(LIMIT, failed_controllers(&self.connection)).await {
+        match timeout(READ_TIMEOUT, failed_controllers(&self.connection)).await {
             Ok(Ok(failed)) => ControllerLog::Read(failed),
             Ok(Err(error)) => {
                 tracing::debug!(%error, "{UNREADABLE}");
@@ -62,12 +62,15 @@ impl Machines {
         cluster: &Managed,
         machine: &TalosMachine,
     ) -> Result<NextBoot, String> {
-        let connection = self.dial_stored(cluster, machine).await.ok_or(UNREADABLE)?;
+        let connection = self
+            .dial_unverified(cluster, machine)
+            .await
+            .ok_or(UNREADABLE)?;
         next_boot(&connection, machine).await
     }
 
     /// Connects to the address of a machine, without a check of its identity.
-    pub(super) async fn dial_stored(
+    pub(super) async fn dial_unverified(
         &self,
         cluster: &Managed,
         machine: &TalosMachine,
@@ -93,12 +96,12 @@ pub async fn next_boot(
             boot.staged = next.as_ref().map(|next| controllers::staged(running, next));
             let lists =
                 subnet_lists_of_boot(machine, &LastChange::of(machine), running, next.as_ref());
-            boot.subnets = judge_subnets(connection, &lists).await;
+            boot.subnets = check_subnets(connection, &lists).await;
         }
         match failed_controllers(connection).await {
             Ok(failed) => boot.failed = failed,
-            // An error from this function only causes a warning, but a subnet without an address
-            // must block the reboot. So keep that finding even if the log is unreadable.
+            // The caller turns an error into a mere warning, but a subnet without an address must
+            // block the reboot. Return that finding even if the log is unreadable.
             Err(_) if matches!(boot.subnets, Subnets::WithoutAddress(_)) => {}
             Err(error) => return Err(error),
         }
@@ -111,20 +114,20 @@ pub async fn next_boot(
         }
         Ok::<_, TalosError>(boot)
     };
-    match timeout(LIMIT, Box::pin(read)).await {
+    match timeout(READ_TIMEOUT, Box::pin(read)).await {
         Ok(Ok(boot)) => Ok(boot),
         Ok(Err(_)) | Err(_) => Err(UNREADABLE.to_owned()),
     }
 }
 
 /// Checks that each list of subnets matches at least one current address of the machine.
-async fn judge_subnets(connection: &Connection, lists: &[SubnetList]) -> Subnets {
+async fn check_subnets(connection: &Connection, lists: &[SubnetList]) -> Subnets {
     if lists.is_empty() {
         return Subnets::NoProblemFound;
     }
     // This read has a shorter time limit of its own. If a hanging call used up the caller's whole
     // limit, the result would only be a warning, and the reboot would not be blocked.
-    let Ok(Ok(live)) = timeout(LIMIT / 3, read_network(connection)).await else {
+    let Ok(Ok(live)) = timeout(READ_TIMEOUT / 3, read_network(connection)).await else {
         return Subnets::Unread;
     };
     let fields: Vec<_> = lists
@@ -142,7 +145,7 @@ async fn judge_subnets(connection: &Connection, lists: &[SubnetList]) -> Subnets
 /// Reads the addresses and the links of a machine. The links are optional: if the call for them
 /// fails or hangs, the addresses are still returned.
 async fn read_network(connection: &Connection) -> Result<Network, TalosError> {
-    let links = timeout(LIMIT / 4, read_links(connection));
+    let links = timeout(READ_TIMEOUT / 4, read_links(connection));
     let (addresses, links) = tokio::join!(connection.link_addresses(), links);
     let addresses = addresses?.into_iter().map(|address| Address {
         ip: address.ip,
@@ -165,12 +168,12 @@ pub(super) async fn read_links(connection: &Connection) -> Result<Vec<Link>, Tal
     Ok(links.collect())
 }
 
-/// Reads which controllers fail. If a controller has just restarted, waits for [`FIRST_RUN`] and
+/// Reads which controllers fail. If a controller has just restarted, waits for [`RESTART_GRACE`] and
 /// reads the log again, to see whether it fails once more.
 async fn failed_controllers(connection: &Connection) -> Result<Vec<Failed>, TalosError> {
     let mut events = read_events(connection).await?;
     if controllers::has_restart(&events) {
-        tokio::time::sleep(FIRST_RUN).await;
+        tokio::time::sleep(RESTART_GRACE).await;
         controllers::add_failures(&mut events, &read_events(connection).await?);
     }
     if !controllers::has_failure(&events) {

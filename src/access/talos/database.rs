@@ -20,24 +20,24 @@ impl Machines {
             .filter(|machine| machine.is_approved())
             .filter_map(|machine| Some((name(machine), address(machine)?)))
             .collect();
-        let mut asked = Vec::new();
+        let mut reads = Vec::new();
         for (name, address) in targets {
-            asked.push(async move {
+            reads.push(async move {
                 let read = async {
                     let credential = self.minted(cluster, address)?.credential;
                     let connection = self.dialer.connect(address, &credential).await?;
                     read_member(&name, &connection).await
                 };
-                let answer = Box::pin(read).await;
-                answer.map_err(|error| format!("{name}: {}", error.message()))
+                let result = Box::pin(read).await;
+                result.map_err(|error| format!("{name}: {}", error.message()))
             });
         }
-        collect(join_all(asked).await)
+        into_members(join_all(reads).await)
     }
 }
 
 /// Sorts the results of [`read_member`] into answers and failures.
-pub(super) fn collect(results: Vec<Result<Member, String>>) -> Members {
+pub(super) fn into_members(results: Vec<Result<Member, String>>) -> Members {
     let mut members = Members::default();
     for result in results {
         match result {

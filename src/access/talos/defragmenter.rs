@@ -1,7 +1,7 @@
 //! The Talos calls with which the command line defragments an etcd that is too full to store an
 //! operation.
 
-use super::database::{collect, read_member};
+use super::database::{into_members, read_member};
 use super::{ReadError, credential};
 use anyhow::{Context as _, Result, anyhow};
 use futures::future::join_all;
@@ -38,7 +38,7 @@ impl Defragmenter {
     pub async fn read(&mut self) -> Result<Members> {
         let dialer = &self.dialer;
         let credential = &credential(&self.bundle)?;
-        let asked = self.addresses.iter().map(async |(name, address)| {
+        let reads = self.addresses.iter().map(async |(name, address)| {
             let read = async {
                 let connection = dialer.connect(*address, credential).await?;
                 Ok((read_member(name, &connection).await?, connection))
@@ -46,7 +46,7 @@ impl Defragmenter {
             let answer: Result<_, ReadError> = Box::pin(read).await;
             answer.map_err(|error| format!("{name}: {}", error.message()))
         });
-        let answers = join_all(asked).await;
+        let answers = join_all(reads).await;
         self.connections.clear();
         let mut results = Vec::new();
         for answer in answers {
@@ -55,29 +55,29 @@ impl Defragmenter {
                 member
             }));
         }
-        Ok(collect(results))
+        Ok(into_members(results))
     }
 
     /// Sends the snapshot of a member to `parts`.
     pub async fn snapshot(&self, name: &str, parts: mpsc::Sender<Vec<u8>>) -> Result<()> {
         let connection = self.connection(name)?;
-        connection.etcd_snapshot(parts).await.map_err(described)
+        connection.etcd_snapshot(parts).await.map_err(to_anyhow)
     }
 
-    /// Defragments a member. With `forfeits`, the member first hands over its leadership. A failed
+    /// Defragments a member. With `forfeits_leadership`, the member first hands over its leadership. A failed
     /// handover is ignored, because it only costs an election.
-    pub async fn defragment(&self, name: &str, forfeits: bool) -> Result<()> {
+    pub async fn defragment(&self, name: &str, forfeits_leadership: bool) -> Result<()> {
         let connection = self.connection(name)?;
-        if forfeits {
+        if forfeits_leadership {
             connection.etcd_forfeit_leadership().await.ok();
         }
-        connection.etcd_defragment().await.map_err(described)
+        connection.etcd_defragment().await.map_err(to_anyhow)
     }
 
     /// Disarms the alarms of all members, with a call to the member `name`.
     pub async fn disarm(&self, name: &str) -> Result<()> {
         let connection = self.connection(name)?;
-        connection.etcd_disarm_alarms().await.map_err(described)
+        connection.etcd_disarm_alarms().await.map_err(to_anyhow)
     }
 
     fn connection(&self, name: &str) -> Result<&Connection> {
@@ -87,6 +87,6 @@ impl Defragmenter {
     }
 }
 
-fn described(error: TalosError) -> anyhow::Error {
+fn to_anyhow(error: TalosError) -> anyhow::Error {
     anyhow!(ReadError::from(error).message())
 }

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use tokio::sync::Semaphore;
 
 /// Maximum number of machines that are read at the same time.
-const AT_ONCE: usize = 32;
+const CONCURRENT_READS: usize = 32;
 
 impl Machines {
     /// Reads the cluster endpoint that each of these machines uses. The keys of the result are the
@@ -22,7 +22,7 @@ impl Machines {
         cluster: &Managed,
         machines: &[&TalosMachine],
     ) -> BTreeMap<String, RunningEndpoint> {
-        running_endpoints(machines, |machine| self.dial_stored(cluster, machine)).await
+        running_endpoints(machines, |machine| self.dial_unverified(cluster, machine)).await
     }
 }
 
@@ -32,7 +32,7 @@ pub async fn running_endpoints<'a, Dial: Future<Output = Option<Connection>>>(
     machines: &[&'a TalosMachine],
     dial: impl Fn(&'a TalosMachine) -> Dial,
 ) -> BTreeMap<String, RunningEndpoint> {
-    let slots = &Semaphore::new(AT_ONCE);
+    let slots = &Semaphore::new(CONCURRENT_READS);
     let dial = &dial;
     let mut reads = Vec::new();
     for &machine in machines {

@@ -53,7 +53,7 @@ impl Machine {
 
     /// Returns a clause for a message that names the services that have not started. The unmet
     /// conditions that Talos reports do not include the services of extensions.
-    async fn waiting_services(&self) -> Option<String> {
+    async fn waiting_services_clause(&self) -> Option<String> {
         let mut services = self.connection.service_states().await.ok()?;
         services.retain(|service| {
             !matches!(service.state.as_str(), "Running" | "Finished" | "Skipped")
@@ -99,10 +99,10 @@ impl Machines {
         if health.etcd != Etcd::Member {
             return;
         }
-        let ask = |question| Box::pin(self.kubernetes.ask(cluster, question));
+        let probe = |question| Box::pin(self.kubernetes.probe_readyz(cluster, question));
         let (own, endpoint) = tokio::join!(
-            ask(Question::machine(&cluster.object, stored, address)),
-            ask(Question::endpoint(&cluster.object, [stored])),
+            probe(Question::machine(&cluster.object, stored, address)),
+            probe(Question::endpoint(&cluster.object, [stored])),
         );
         health.readyz = Some(own);
         health.endpoint = Some(endpoint);
@@ -110,14 +110,14 @@ impl Machines {
 
     /// Returns why the API server of a control plane does not work with the credentials of
     /// `cluster`. Returns `None` if it works, or if it has never responded before.
-    pub async fn refuses(
+    pub async fn api_server_problem(
         &self,
         cluster: &Managed,
         stored: &TalosMachine,
         address: IpAddr,
     ) -> Option<String> {
         let question = Question::known_machine(&cluster.object, stored, address)?;
-        Box::pin(self.kubernetes.ask(cluster, question))
+        Box::pin(self.kubernetes.probe_readyz(cluster, question))
             .await
             .problem()
     }
@@ -146,30 +146,38 @@ impl Machines {
 
     /// Checks the servers that must work before an operation disrupts `machine`: the endpoint, and
     /// for a control plane the other API servers. Returns the first problem.
-    pub async fn outage_beside(&self, cluster: &Managed, machine: &TalosMachine) -> Option<String> {
+    pub async fn outage_before_disruption(
+        &self,
+        cluster: &Managed,
+        machine: &TalosMachine,
+    ) -> Option<String> {
         let stored = self.store.find(&Key::ControlPlane(cluster.name.clone()));
         let control_planes: Vec<&TalosMachine> = stored
             .iter()
             .map(|control_plane| control_plane.object())
             .collect();
         let questions = Question::before_disruption(&cluster.object, machine, &control_planes);
-        let ask = |question| Box::pin(self.kubernetes.ask(cluster, question));
-        let probes = join_all(questions.into_iter().map(ask)).await;
+        let probe = |question| Box::pin(self.kubernetes.probe_readyz(cluster, question));
+        let probes = join_all(questions.into_iter().map(probe)).await;
         probes.iter().find_map(Probe::problem)
     }
 
     /// Adds the state of the machine's Node to `health`. If the Kubernetes API cannot be reached,
     /// `health` keeps what Talos has reported.
     pub async fn add_node(&self, cluster: &Managed, machine: &Machine, health: &mut Health) {
-        let seen = &machine.description;
+        let description = &machine.description;
         if health.outage().is_some() || health.node == Node::Unreported {
             return;
         }
-        let Some(name) = seen.node_name.as_deref() else {
+        let Some(name) = description.node_name.as_deref() else {
             return;
         };
         if let Ok(Some(node)) = Box::pin(self.node(cluster, name)).await {
-            health.add_node(seen.boot_id.as_deref(), &node.boot_id, node.not_ready);
+            health.add_node(
+                description.boot_id.as_deref(),
+                &node.boot_id,
+                node.not_ready,
+            );
         }
     }
 
@@ -184,18 +192,19 @@ impl Machines {
         stored: &TalosMachine,
         machine: &Machine,
     ) -> Option<String> {
-        let seen = &machine.description;
-        let stage = seen.stage.as_deref().unwrap_or("unknown");
+        let description = &machine.description;
+        let stage = description.stage.as_deref().unwrap_or("unknown");
         if stage != "running" {
-            let waiting = Box::pin(machine.waiting_services())
+            let waiting = Box::pin(machine.waiting_services_clause())
                 .await
                 .unwrap_or_default();
             return Some(
-                seen.health
+                description
+                    .health
                     .with_unmet(&format!("the machine is at stage {stage}{waiting}")),
             );
         }
-        let is_control_plane = seen.role == Some(MachineRole::ControlPlane);
+        let is_control_plane = description.role == Some(MachineRole::ControlPlane);
         match machine.health(is_control_plane).await {
             Ok(mut health) => {
                 let address = machine.connection.address();
@@ -203,17 +212,18 @@ impl Machines {
                 if health.etcd == Etcd::Member
                     && let Some(question) = question
                 {
-                    health.readyz = Some(Box::pin(self.kubernetes.ask(cluster, question)).await);
+                    health.readyz =
+                        Some(Box::pin(self.kubernetes.probe_readyz(cluster, question)).await);
                 }
                 self.add_node(cluster, machine, &mut health).await;
                 health.problem()
             }
-            Err(error) => Some(describe_unread(error)),
+            Err(error) => Some(describe_read_error(error)),
         }
     }
 
     /// Reads the machine at `address`, and then runs [`Self::problem`] on it.
-    pub async fn problem_at(
+    pub async fn health_problem_at(
         &self,
         cluster: &Managed,
         stored: &TalosMachine,
@@ -225,12 +235,12 @@ impl Machines {
         };
         match Box::pin(read).await {
             Ok(machine) => Box::pin(self.problem(cluster, stored, &machine)).await,
-            Err(error) => Some(describe_unread(error)),
+            Err(error) => Some(describe_read_error(error)),
         }
     }
 }
 
-fn describe_unread(error: ReadError) -> String {
+fn describe_read_error(error: ReadError) -> String {
     match error {
         ReadError::Machine(failure) => failure.message,
         ReadError::Transient(_) => "the machine could not be read".to_owned(),

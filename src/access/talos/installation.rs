@@ -13,14 +13,14 @@ use ichor_talos::{Connection, Log, Stage, TalosError};
 /// The first version that reports an `UnattendedInstallConfig`.
 const UNATTENDED_INSTALL: Minor = Minor::new(1, 14);
 /// Maximum number of bytes that are read of a log. Talos keeps about one megabyte.
-const BYTES_MAX: usize = 4 << 20;
+const LOG_BYTES_MAX: usize = 4 << 20;
 /// The prefix with which Talos logs the cause of a retry. Each cause is logged only the first time.
-const RETRY: &str = "retrying error: ";
-const FAILED_PULL: &str = "failed to pull image ";
+const RETRY_PREFIX: &str = "retrying error: ";
+const FAILED_PULL_PREFIX: &str = "failed to pull image ";
 /// Log texts that show that a pull has made progress. Talos 1.12 logs only the last of these.
-const PROGRESS: [&str; 3] = [": downloading ", ": extracting", "running Talos installer"];
-const FAILED_INSTALLER: &str = "failed to run installer: ";
-const INSTALLED: &str = "install successful";
+const PROGRESS_TEXTS: [&str; 3] = [": downloading ", ": extracting", "running Talos installer"];
+const FAILED_INSTALLER_PREFIX: &str = "failed to run installer: ";
+const INSTALLED_TEXT: &str = "install successful";
 
 impl Machine {
     /// Returns the error of the first installation on this boot, without secrets.
@@ -60,7 +60,7 @@ async fn unattended_error(connection: &Connection) -> Result<Option<String>, Tal
 
 async fn read_log(mut log: Log) -> Result<String, TalosError> {
     let mut bytes = Vec::new();
-    while bytes.len() < BYTES_MAX
+    while bytes.len() < LOG_BYTES_MAX
         && let Some(chunk) = log.chunk().await?
     {
         bytes.extend(chunk);
@@ -71,22 +71,25 @@ async fn read_log(mut log: Log) -> Result<String, TalosError> {
 /// Returns the cause of the last retried image pull in a kernel log. Returns `None` if a pull has
 /// made progress since then.
 fn failed_pull(log: &str) -> Option<String> {
-    let has_progress = |line: &str| PROGRESS.iter().any(|sign| line.contains(sign));
+    let has_progress = |line: &str| PROGRESS_TEXTS.iter().any(|sign| line.contains(sign));
     let cause = log
         .lines()
         .rev()
         .take_while(|line| !has_progress(line))
-        .filter_map(|line| Some(line.split_once(RETRY)?.1))
+        .filter_map(|line| line.split_once(RETRY_PREFIX).map(|(_, rest)| rest))
         .find(|cause| cause.contains("image"))?;
     // Talos repeats the long name of the image several times, which would push the actual cause
     // beyond the length limit of a message.
     let image = cause
-        .strip_prefix(FAILED_PULL)
+        .strip_prefix(FAILED_PULL_PREFIX)
         .and_then(|rest| rest.split('"').nth(1));
-    Some(image.map_or_else(|| cause.to_owned(), |image| without_repeats(cause, image)))
+    Some(image.map_or_else(
+        || cause.to_owned(),
+        |image| without_repeated_image(cause, image),
+    ))
 }
 
-fn without_repeats(cause: &str, image: &str) -> String {
+fn without_repeated_image(cause: &str, image: &str) -> String {
     let shorter = cause.replace(&format!("failed to resolve reference \"{image}\": "), "");
     shorter.replace(&format!(" {image}: "), " ")
 }
@@ -97,8 +100,11 @@ fn failed_installer(log: &str) -> Option<String> {
     let error = log
         .lines()
         .rev()
-        .take_while(|line| !line.contains(INSTALLED))
-        .filter_map(|line| Some(line.split_once(FAILED_INSTALLER)?.1))
+        .take_while(|line| !line.contains(INSTALLED_TEXT))
+        .filter_map(|line| {
+            line.split_once(FAILED_INSTALLER_PREFIX)
+                .map(|(_, rest)| rest)
+        })
         .find(|error| error.contains(ichor_core::machines::INSTALLER_HAS_RUN))?;
     // The error is the last string of a JSON object. Remove the closing quote and brace, and
     // unescape the quotes inside.
@@ -114,9 +120,9 @@ mod tests {
         let image = "r.example/installer:v1.14.9";
         let log = format!(
             "user: warning: [10:00:01]: [talos] task install (1/1): starting\n\
-             user: warning: [10:00:02]: [talos] {RETRY}{FAILED_PULL}\"{image}\": no route\n\
-             user: warning: [10:00:07]: [talos] {RETRY}{FAILED_PULL}\"{image}\": failed to resolve reference \"{image}\": {image}: not found\n\
-             user: warning: [10:00:08]: [talos] {RETRY}the time is not synced\n"
+             user: warning: [10:00:02]: [talos] {RETRY_PREFIX}{FAILED_PULL_PREFIX}\"{image}\": no route\n\
+             user: warning: [10:00:07]: [talos] {RETRY_PREFIX}{FAILED_PULL_PREFIX}\"{image}\": failed to resolve reference \"{image}\": {image}: not found\n\
+             user: warning: [10:00:08]: [talos] {RETRY_PREFIX}the time is not synced\n"
         );
         let missing = format!("failed to pull image \"{image}\": not found");
         assert_eq!(failed_pull(&log), Some(missing));
@@ -135,6 +141,9 @@ DEBUG controller starting {"controller": "runtime.UnattendedInstallController"}
 "#;
         let want = "task \"upgrade\" failed: exit code 7";
         assert_eq!(failed_installer(log).as_deref(), Some(want));
-        assert_eq!(failed_installer(&format!("{log}INFO {INSTALLED}\n")), None);
+        assert_eq!(
+            failed_installer(&format!("{log}INFO {INSTALLED_TEXT}\n")),
+            None
+        );
     }
 }

@@ -1,7 +1,8 @@
 //! Access to machines through the Talos API.
 //!
-//! Connections never leave this module. Reconcilers read machines through [`Machines`]. A machine
-//! is reset or rebooted only by an order, and only after the record of that order is stored.
+//! Connections never leave this module. Reconcilers read machines through [`Machines`]. A call that
+//! must not be repeated, such as a reset or a reboot, is called an order. An order can only be sent
+//! after it has been recorded in the status of its object.
 
 mod apply;
 mod components;
@@ -39,7 +40,7 @@ pub use ichor_core::machines::node_of;
 pub use machines::{Login, Machine, Machines};
 pub use maintenance::{ClusterCheck, Maintenance, Probe, boot_image};
 pub use moved::endpoint_addresses;
-pub use orders::{Fresh, restoring};
+pub use orders::{Fresh, send_restore_order};
 pub use restore::{Restorer, credential, etcd_host, owner};
 pub use snapshot::Source;
 pub use volumes::add_to_restore;

@@ -15,7 +15,7 @@ use ichor_crds::conditions::reclaim::KUBERNETES_UNAVAILABLE;
 use ichor_crds::{SystemUuid, TalosCluster};
 use kube::ResourceExt as _;
 
-fn without_bundle(cluster: &str, why: String) -> AccessRefused {
+fn bundle_error(cluster: &str, why: String) -> AccessRefused {
     AccessRefused::Bundle {
         cluster: cluster.to_owned(),
         why,
@@ -35,12 +35,12 @@ impl Machines {
 
     /// Returns a managed cluster with its secrets, for access to its Kubernetes API.
     pub async fn cluster(&self, name: &str) -> Result<Managed, AccessRefused> {
-        let managed = self.clusters.managed(self.named(name)?).await;
-        managed.map_err(|error| without_bundle(name, error.to_string()))
+        let managed = self.clusters.managed(self.cached_cluster(name)?).await;
+        managed.map_err(|error| bundle_error(name, error.to_string()))
     }
 
-    fn named(&self, name: &str) -> Result<Stored<TalosCluster>, AccessRefused> {
-        let missing = || without_bundle(name, "the TalosCluster no longer exists".to_owned());
+    fn cached_cluster(&self, name: &str) -> Result<Stored<TalosCluster>, AccessRefused> {
+        let missing = || bundle_error(name, "the TalosCluster no longer exists".to_owned());
         self.clusters.named(name).ok_or_else(missing)
     }
 
@@ -54,8 +54,8 @@ impl Machines {
         uuid: Option<SystemUuid>,
         lock: Option<Fence>,
     ) -> Result<(Nodes, OwnNode), AccessRefused> {
-        let managed = self.clusters.visited(self.named(cluster)?).await;
-        let cluster = managed.map_err(|error| without_bundle(cluster, error.to_string()))?;
+        let managed = self.clusters.visited(self.cached_cluster(cluster)?).await;
+        let cluster = managed.map_err(|error| bundle_error(cluster, error.to_string()))?;
         let Some((name, uuid)) = name.zip(uuid) else {
             return Err(AccessRefused::NotOwn {
                 cluster: cluster.name,
@@ -108,7 +108,7 @@ impl Machines {
     }
 
     /// Returns an administrator's access to a cluster, for changes that need no disruption lock.
-    pub async fn as_leader(&self, cluster: &str) -> Result<Nodes, AccessRefused> {
+    pub async fn administrator_without_lock(&self, cluster: &str) -> Result<Nodes, AccessRefused> {
         let access = self.administrator(cluster, None).await?;
         Ok(access.with_leases(vec![self.leader.clone()]))
     }
@@ -143,7 +143,7 @@ impl Machines {
             .filter(|machine| machine.is_approved());
         for (machine, node) in approved.filter_map(|machine| Some((machine, node_of(machine)?))) {
             let added = async {
-                let connection = self.as_reader(&managed, machine).await?;
+                let connection = self.connect_read_only(&managed, machine).await?;
                 add_to_restore(&mut wipe, node.clone(), &connection).await
             };
             if Box::pin(added).await.is_err() && wipe.nodes.contains(&node) {
@@ -160,7 +160,7 @@ impl Machines {
 
     /// Lists the Nodes of a cluster.
     pub async fn all_nodes(&self, cluster: &Managed) -> Result<NodeList, AccessRefused> {
-        self.kubernetes.nodes(cluster)?.all().await
+        self.kubernetes.nodes(cluster)?.node_list().await
     }
 
     /// Reads the Node with this name.

@@ -1,5 +1,8 @@
-//! Sends a reset, a reboot, a shutdown or an upgrade whose record is stored, on the connection on
-//! which the machine was just read.
+//! Sends orders to machines. An order is a call that must not be repeated, such as a reset, a
+//! reboot, a shutdown or an upgrade.
+//!
+//! The caller first records the order in the status of its object, which `Recorded` proves. The
+//! order is then sent on the connection on which the machine was just read, which [`Fresh`] holds.
 
 use super::apply::Applied;
 use super::failure::{ReadError, answer};
@@ -19,11 +22,11 @@ use std::time::{Duration, Instant};
 
 /// Maximum time between reading a machine and sending it an order. Only requests to the API server
 /// happen in between, but a slow API server can take minutes.
-const MAX_AGE: Duration = Duration::from_secs(10);
+const MAX_READING_AGE: Duration = Duration::from_secs(10);
 
 /// The exit codes with which the installer of Talos rejects its input or the machine, before it
 /// writes to the disk.
-const BEFORE_WRITING: [i32; 2] = [2, 4];
+const EXIT_CODES_BEFORE_WRITING: [i32; 2] = [2, 4];
 
 /// Proof that a machine was just read. It holds the connection of that reading, so that the next
 /// call reaches the same machine [same-connection].
@@ -96,7 +99,8 @@ impl Fresh {
         }
     }
 
-    /// Pulls an installer image onto the machine. It is safe to repeat, so it needs no record.
+    /// Pulls an installer image onto the machine. A pull is safe to repeat, so it is not recorded
+    /// in a status first.
     pub async fn pull(self, image: &str, has_lifecycle: bool) -> Result<(), Halt> {
         let api = if has_lifecycle {
             UpgradeApi::Lifecycle
@@ -110,7 +114,7 @@ impl Fresh {
     /// Asks the machine to hand the leadership of etcd to another member. A failed handover only
     /// costs an election, so it does not stop the order.
     async fn forfeit_leadership(&self, leader: &Fence) -> Result<(), Answer> {
-        self.check(leader)?;
+        self.check_may_send(leader)?;
         if let Err(error) = self.connection.etcd_forfeit_leadership().await {
             let error = error.describe(remote);
             tracing::warn!(error, "the leadership of etcd was not handed over");
@@ -118,21 +122,21 @@ impl Fresh {
         Ok(())
     }
 
-    /// Returns the connection for a call, if [`Self::check`] passes.
+    /// Returns the connection for a call, if [`Self::check_may_send`] passes.
     fn into_connection(self, leader: &Fence) -> Result<Connection, Answer> {
-        self.check(leader)?;
+        self.check_may_send(leader)?;
         Ok(self.connection)
     }
 
     /// Fails if a lease has expired or the reading is too old.
-    fn check(&self, leader: &Fence) -> Result<(), Answer> {
+    fn check_may_send(&self, leader: &Fence) -> Result<(), Answer> {
         let mut fences = std::iter::once(leader).chain(&self.lock);
         if fences.any(|fence| fence.deadline().is_err()) {
             return Err(Answer::not_sent("the lease of this controller has expired"));
         }
         // An old reading is not safe to act on. Since then, the request may have been deleted, or
         // another member of etcd may have failed.
-        if clock::monotonic().saturating_duration_since(self.read_at) > MAX_AGE {
+        if clock::monotonic().saturating_duration_since(self.read_at) > MAX_READING_AGE {
             return Err(Answer::NotCarriedOut {
                 cause: NotCarriedOut::Outdated,
                 why: "the API server was slow, so Ichor reads the machine again".to_owned(),
@@ -211,7 +215,7 @@ impl Machines {
                 Applied::new(sent.await, &configuration, "the changed configuration").answer
             }
             order @ (Order::WipeEtcd(..) | Order::RecoverEtcd(_)) => {
-                restore(order, &self.leader).await?
+                call_for_restore(order, &self.leader).await?
             }
             Order::Defragment { fresh, forfeits } => {
                 if forfeits {
@@ -244,15 +248,15 @@ impl Machines {
 }
 
 /// Sends an order of a restore while the `lease` is held.
-pub async fn restoring(order: Recorded<Order<Fresh>>, lease: &Fence) -> Answer {
-    restore(order.into_order(), lease)
+pub async fn send_restore_order(order: Recorded<Order<Fresh>>, lease: &Fence) -> Answer {
+    call_for_restore(order.into_order(), lease)
         .await
         .unwrap_or_else(|not_sent| not_sent)
 }
 
 /// Makes the Talos call of a restore's order. `Err` is the answer if the lease or the reading has
 /// expired.
-async fn restore(order: Order<Fresh>, lease: &Fence) -> Result<Answer, Answer> {
+async fn call_for_restore(order: Order<Fresh>, lease: &Fence) -> Result<Answer, Answer> {
     Ok(match order {
         Order::WipeEtcd(fresh, is_separate) => {
             let connection = fresh.into_connection(lease)?;
@@ -293,7 +297,7 @@ async fn install(connection: &Connection, image: &str) -> Answer {
             tracing::warn!(output = remote(&ended.output), "the installer has failed");
             // The installer prints its error last.
             let error = remote(ended.output.lines().next_back().unwrap_or_default());
-            let (cause, remedy) = if BEFORE_WRITING.contains(&code) {
+            let (cause, remedy) = if EXIT_CODES_BEFORE_WRITING.contains(&code) {
                 (
                     NotCarriedOut::Refused,
                     "It has written nothing. Fix the cause",

@@ -69,7 +69,7 @@ pub async fn etcd_host(
 
 /// Verifies the identity of the machine, and reads the state of its etcd.
 async fn read_host(connection: &Connection, machine: &TalosMachine) -> Result<EtcdHost, ReadError> {
-    let (identity, boot_id, reported_stage, kind) = tokio::try_join!(
+    let (identity, boot_id, reported_stage, machine_type) = tokio::try_join!(
         connection.identity(),
         connection.boot_id(),
         connection.stage(),
@@ -89,7 +89,7 @@ async fn read_host(connection: &Connection, machine: &TalosMachine) -> Result<Et
         has_etcd_partition: false,
         is_init: false,
     };
-    match kind {
+    match machine_type {
         MachineType::Worker => Ok(without_etcd),
         MachineType::Unknown => Err(ReadError::new(Cause::NotReady, "the machine is starting")),
         MachineType::ControlPlane => Ok(EtcdHost {
@@ -115,7 +115,8 @@ async fn etcd_data(connection: &Connection) -> Result<EtcdData, ReadError> {
     })
 }
 
-/// Carries out the actions of a restore that are safe to repeat, and so need no record.
+/// Carries out the actions of a restore that are safe to repeat. They are not recorded in the
+/// status first.
 pub struct Restorer<'a> {
     /// The verified copy of the snapshot, for an upload.
     pub snapshot: Option<&'a Packed>,

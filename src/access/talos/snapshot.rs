@@ -29,7 +29,7 @@ impl Machines {
     pub async fn snapshot_source(&self, cluster: &Managed) -> Result<Source, ReadError> {
         let mut control_planes = self.store.find(&Key::ControlPlane(cluster.name.clone()));
         control_planes.retain(|machine| machine.is_approved());
-        let asked = control_planes
+        let reads = control_planes
             .iter()
             .filter_map(|machine| Some((machine, address(machine)?)))
             .map(async |(machine, address)| {
@@ -54,17 +54,17 @@ impl Machines {
                 };
                 Ok((is_leader, source))
             });
-        let answers = join_all(asked.collect::<Vec<_>>()).await.into_iter();
+        let results = join_all(reads.collect::<Vec<_>>()).await.into_iter();
         // The leader ranks above other healthy members, and these rank above errors.
         let best =
-            answers.max_by_key(|answer| answer.as_ref().ok().map(|(is_leader, _)| *is_leader));
-        let none = || {
+            results.max_by_key(|result| result.as_ref().ok().map(|(is_leader, _)| *is_leader));
+        let no_control_plane = || {
             ReadError::new(
                 Cause::NotReady,
                 "the cluster has no approved control plane; ichor adopt adds those of a running cluster",
             )
         };
-        best.ok_or_else(none)?.map(|(_, source)| source)
+        best.ok_or_else(no_control_plane)?.map(|(_, source)| source)
     }
 }
 
@@ -74,10 +74,10 @@ impl Source {
         Ok(self.connection.etcd_snapshot(parts).await?)
     }
 
-    /// Returns the description of the machine's encryption keys for the record of a snapshot, or
-    /// `None` if they cannot be read. A snapshot is still useful without it, and a restore then
-    /// warns that the keys are unchecked.
-    pub async fn keys(&self) -> Option<RecordedKeys> {
+    /// Describes the machine's encryption keys for the metadata file of a snapshot. Returns `None`
+    /// if the keys cannot be read. The snapshot is still useful then, but a restore warns that the
+    /// keys are unchecked.
+    pub async fn encryption_keys(&self) -> Option<RecordedKeys> {
         let text = self.connection.configuration().await.ok()??;
         RecordedKeys::of(&Config::parse(&text).ok()?)
     }

@@ -16,7 +16,7 @@ use ichor_talos::Connection;
 use std::collections::HashMap;
 
 /// The prefix that Talos adds to the name of a user volume.
-const PREFIX: &str = "u-";
+const USER_VOLUME_PREFIX: &str = "u-";
 
 impl Machine {
     /// Reads which of the declared volumes do not work.
@@ -45,7 +45,7 @@ impl Machine {
 impl Machines {
     /// Connects to a machine of a cluster with a read-only certificate, and verifies the machine's
     /// identity.
-    pub(super) async fn as_reader(
+    pub(super) async fn connect_read_only(
         &self,
         cluster: &Managed,
         machine: &TalosMachine,
@@ -70,12 +70,12 @@ impl Machines {
         cluster: &Managed,
         machine: &TalosMachine,
     ) -> Result<Vec<Volume>, ReadError> {
-        let connection = self.as_reader(cluster, machine).await?;
+        let connection = self.connect_read_only(cluster, machine).await?;
         let volumes = connection.volumes().await?;
-        let is_unexplained = volumes
+        let has_unexplained_failure = volumes
             .iter()
             .any(|volume| volume.phase == "failed" && volume.failure.is_none());
-        let errors = if is_unexplained {
+        let errors = if has_unexplained_failure {
             connection.volume_errors().await?
         } else {
             HashMap::new()
@@ -83,7 +83,7 @@ impl Machines {
         let volumes = volumes.into_iter().filter_map(|volume| {
             let error_of_talos = || errors.get(&volume.name).map(|text| remote(text));
             Some(Volume {
-                name: volume.name.strip_prefix(PREFIX)?.to_owned(),
+                name: volume.name.strip_prefix(USER_VOLUME_PREFIX)?.to_owned(),
                 phase: volume.phase,
                 failure: volume.failure.map(str::to_owned).or_else(error_of_talos),
                 location: volume.location,
