@@ -20,25 +20,25 @@ use std::time::{Duration, Instant};
 #[derive(Debug)]
 pub struct Commits {
     /// Time without edits after which a commit counts as complete.
-    quiet: Duration,
+    quiet_period: Duration,
     /// The latest series of edits, by cluster name.
-    bursts: Memory<Option<Burst>>,
+    edit_series: Memory<Option<Burst>>,
     /// Digest of the text that was last read from each patch's Secret, by patch name.
-    texts: Memory<Digest>,
+    secret_digests: Memory<Digest>,
 }
 
 impl Commits {
     /// Starts to watch the objects. Existing objects count as just edited, because the process may
     /// have started in the middle of a commit.
-    pub fn watch(manager: &mut Manager, quiet: Duration) -> Arc<Self> {
+    pub fn watch(manager: &mut Manager, quiet_period: Duration) -> Arc<Self> {
         let commits = Arc::new(Self {
-            quiet,
-            bursts: Memory::default(),
-            texts: Memory::default(),
+            quiet_period,
+            edit_series: Memory::default(),
+            secret_digests: Memory::default(),
         });
         let recorder = || {
             let commits = Arc::clone(&commits);
-            move |cluster: &str| commits.note(cluster)
+            move |cluster: &str| commits.note_edit(cluster)
         };
         let note = recorder();
         manager.on_change::<TalosCluster>(spec_changed, move |cluster| note(&cluster.name_any()));
@@ -72,29 +72,33 @@ impl Commits {
 
     /// Notes the text that was just read from a patch's Secret. Secrets are not watched, so an edit
     /// of a Secret counts from the moment when the new text is first read.
-    pub fn note_text(&self, patch: &TalosConfigPatch) {
+    pub fn note_secret_text(&self, patch: &TalosConfigPatch) {
         let text = digest(&patch.spec.patch);
-        // Note the edit while `texts` is locked. Otherwise a concurrent reader could find the new
+        // Note the edit while `secret_digests` is locked. Otherwise a concurrent reader could find the new
         // text already known, and go on without waiting for the edit.
-        self.texts.note(&patch.name_any(), |known| {
+        self.secret_digests.note(&patch.name_any(), |known| {
             if std::mem::replace(known, text) != text {
-                self.note(&patch.spec.cluster_ref.name);
+                self.note_edit(&patch.spec.cluster_ref.name);
             }
         });
     }
 
     /// Returns how long a decision must wait for the edits of a cluster to stop, or `None` if it
     /// may go on. `read_at` is when the decision began to read the objects.
-    pub fn wait(&self, cluster: &str, read_at: Instant) -> Option<Duration> {
-        self.bursts
+    pub fn remaining_wait(&self, cluster: &str, read_at: Instant) -> Option<Duration> {
+        self.edit_series
             .get(cluster)??
-            .wait(read_at, clock::monotonic(), self.quiet)
+            .wait(read_at, clock::monotonic(), self.quiet_period)
     }
 
     /// Records that an object of the cluster was edited just now.
-    fn note(&self, cluster: &str) {
-        self.bursts.note(cluster, |burst| {
-            *burst = Some(Burst::after_edit(*burst, clock::monotonic(), self.quiet));
+    fn note_edit(&self, cluster: &str) {
+        self.edit_series.note(cluster, |series| {
+            *series = Some(Burst::after_edit(
+                *series,
+                clock::monotonic(),
+                self.quiet_period,
+            ));
         });
     }
 }

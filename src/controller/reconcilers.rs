@@ -104,7 +104,7 @@ impl Reconcilers {
             led = led.wait_for(|leading| *leading) => { led?; }
         }
         self.metrics.leading(LEADER_LEASE, true);
-        let held = super::restored::hold(&self.client, &self.namespace);
+        let held = super::restored::pause_if_restored(&self.client, &self.namespace);
         if stop.run_until_cancelled(held).await.is_none() {
             return Ok(());
         }

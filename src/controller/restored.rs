@@ -22,7 +22,7 @@ use std::time::Duration;
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Sets or removes the restore mark, which is the holder of the Lease [`MARK`].
-pub async fn mark(leases: &Api<Lease>, is_set: bool) -> Result<(), kube::Error> {
+pub async fn set_restore_mark(leases: &Api<Lease>, is_set: bool) -> Result<(), kube::Error> {
     let found = leases.get_opt(MARK).await?;
     let mut lease = found.clone().unwrap_or_default();
     lease.metadata.name = Some(MARK.to_owned());
@@ -38,14 +38,14 @@ pub async fn mark(leases: &Api<Lease>, is_set: bool) -> Result<(), kube::Error> 
 
 /// Pauses all unfinished requests and changes if the restore mark is set, and then removes the
 /// mark. Retries until it has succeeded.
-pub async fn hold(client: &Client, namespace: &str) {
-    while let Err(error) = Box::pin(hold_all(client, namespace)).await {
+pub async fn pause_if_restored(client: &Client, namespace: &str) {
+    while let Err(error) = Box::pin(try_pause_if_restored(client, namespace)).await {
         tracing::warn!(%error, "no reconciler starts until Ichor has checked for a restore of etcd");
         tokio::time::sleep(RETRY_INTERVAL).await;
     }
 }
 
-async fn hold_all(client: &Client, namespace: &str) -> Result<(), kube::Error> {
+async fn try_pause_if_restored(client: &Client, namespace: &str) -> Result<(), kube::Error> {
     let leases: Api<Lease> = Api::namespaced(client.clone(), namespace);
     let holder = leases
         .get_opt(MARK)
@@ -91,7 +91,7 @@ async fn hold_all(client: &Client, namespace: &str) -> Result<(), kube::Error> {
     };
     rewrite_statuses(client, namespace, cluster_status).await?;
     record_newer_cas(client, namespace).await?;
-    mark(&leases, false).await
+    set_restore_mark(&leases, false).await
 }
 
 /// Records in each cluster's status the CAs that were rotated after the snapshot was taken. The
@@ -99,6 +99,7 @@ async fn hold_all(client: &Client, namespace: &str) -> Result<(), kube::Error> {
 async fn record_newer_cas(client: &Client, namespace: &str) -> Result<(), kube::Error> {
     let secrets: Api<Secret> = Api::namespaced(client.clone(), namespace);
     let api: Api<TalosCluster> = Api::namespaced(client.clone(), namespace);
+    // The closure returns no new status, so this call only lists the clusters.
     for cluster in rewrite_statuses::<TalosCluster>(client, namespace, |_| None).await? {
         let secret = secrets
             .get_opt(&newer_cas_secret(&cluster.name_any()))

@@ -1,8 +1,9 @@
-//! Makes a replica trust both Kubernetes CAs of its own cluster during a CA rotation.
+//! Makes a replica of Ichor trust both Kubernetes CAs of its own cluster during a CA rotation.
 //!
-//! Talos gives Pods only the issuing CA. In the second pass of a rotation, the API server gets a
-//! certificate from the new CA. A leader that did not trust that CA yet could not renew its Lease.
-//! So replicas trust both CAs from the first pass on [rotate-in-passes].
+//! A rotation goes over the machines in passes. The first pass makes them accept the new CA, and
+//! the second pass gives the API server a certificate from it. Talos gives Pods only the issuing
+//! CA, so a leader would not trust that certificate at first, and could not renew its Lease. To
+//! prevent this, replicas trust both CAs from the first pass on [rotate-in-passes].
 
 use crate::kit::Store;
 use crate::runtime::api_server::Roots;
@@ -15,7 +16,7 @@ use tokio_util::sync::CancellationToken;
 
 /// Time between two checks of the cached TalosClusters and of the CA file. Polling is fast enough,
 /// because the first pass of a rotation takes minutes.
-const INTERVAL: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Keeps the trusted CAs in `roots` up to date until `stop` is cancelled.
 pub async fn follow(
@@ -25,7 +26,7 @@ pub async fn follow(
     stop: CancellationToken,
 ) -> anyhow::Result<()> {
     while stop
-        .run_until_cancelled(tokio::time::sleep(INTERVAL))
+        .run_until_cancelled(tokio::time::sleep(POLL_INTERVAL))
         .await
         .is_some()
     {
@@ -43,14 +44,14 @@ pub async fn follow(
 /// Returns the rotated Kubernetes CAs that a cluster uses, as DER, if this process runs in that
 /// cluster. Otherwise returns an empty list.
 fn cas_to_trust(roots: &Roots, cluster: &TalosCluster) -> Vec<Vec<u8>> {
-    let der = |pem: &str| certificates(pem.as_bytes());
+    let to_der = |pem: &str| certificates(pem.as_bytes());
     let Some(rotation) = &cluster.rotated_cas().kubernetes else {
         return Vec::new();
     };
     // The cluster is this process's own if its old or its new CA is already trusted.
-    let is_own_cluster = der(&rotation.previous)
+    let is_own_cluster = to_der(&rotation.previous)
         .into_iter()
-        .chain(der(&rotation.certificate))
+        .chain(to_der(&rotation.certificate))
         .any(|certificate| roots.contains(&certificate));
     if !is_own_cluster {
         return Vec::new();
@@ -59,6 +60,6 @@ fn cas_to_trust(roots: &Roots, cluster: &TalosCluster) -> Vec<Vec<u8>> {
     accepted
         .into_iter()
         .chain([issuing])
-        .flat_map(der)
+        .flat_map(to_der)
         .collect()
 }

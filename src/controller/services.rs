@@ -47,7 +47,7 @@ pub struct Services {
     /// What this process has read from the UPS of each cluster, by the name of the cluster.
     pub power: Memory<Watch>,
     /// Whether the taints of a rollout were attempted, for each cluster.
-    pub has_tainted: Memory<bool>,
+    pub taints_attempted: Memory<bool>,
     /// Name of the Kubernetes Node on which this process runs.
     pub own_node: Option<String>,
     /// Name of its Pod.
@@ -127,7 +127,7 @@ impl Services {
             silences: FirstSeen::default(),
             failed_checks: Memory::default(),
             power: Memory::default(),
-            has_tainted: Memory::default(),
+            taints_attempted: Memory::default(),
             own_node: own_node.filter(|name| !name.is_empty()),
             own_pod: std::env::var("POD_NAME").ok(),
             leader: settings.leader,

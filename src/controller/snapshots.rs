@@ -35,7 +35,7 @@ pub struct Snapshots {
     clusters: Arc<Clusters>,
     machines: crate::kit::Store<TalosMachine>,
     /// The folder in which each backup PVC is mounted under its name.
-    claims: PathBuf,
+    claims_dir: PathBuf,
     allow_local_addresses: bool,
     /// The local copies of snapshots, by the UID of the restore that uses them.
     copies: Mutex<HashMap<String, Arc<Attempt>>>,
@@ -52,7 +52,7 @@ impl Snapshots {
     pub fn new(
         manager: &mut crate::kit::Manager,
         clusters: Arc<Clusters>,
-        claims: PathBuf,
+        claims_dir: PathBuf,
         allow_local_addresses: bool,
     ) -> Self {
         Self {
@@ -60,14 +60,18 @@ impl Snapshots {
             api: manager.api(),
             clusters,
             machines: manager.store(),
-            claims,
+            claims_dir,
             allow_local_addresses,
             copies: Mutex::default(),
         }
     }
 
     /// Sets or removes the annotation that requests a snapshot.
-    pub async fn request(&self, backup: &TalosEtcdBackup, is_set: bool) -> Result<(), kube::Error> {
+    pub async fn set_requested(
+        &self,
+        backup: &TalosEtcdBackup,
+        is_set: bool,
+    ) -> Result<(), kube::Error> {
         let value = is_set.then_some(ichor_crds::YES);
         let patch = json!({
             "metadata": {"uid": backup.uid(), "annotations": {ichor_crds::BACKUP_NOW: value}},
@@ -106,7 +110,7 @@ impl Snapshots {
             .volume
             .as_ref()
             .map_or("", |volume| &volume.claim_name);
-        let mount = self.claims.join(claim);
+        let mount = self.claims_dir.join(claim);
         if !ichor_crds::is_object_name(claim) || !mount.is_dir() {
             let text = format!(
                 "the PVC {claim} is not mounted in the Pod of the controller; add it to the chart value backups.claims"
@@ -122,14 +126,14 @@ impl Snapshots {
             .map_err(unavailable))
     }
 
-    /// Whether the store of a backup has a snapshot and its record right now. Returns false if the
-    /// store does not respond.
-    pub async fn has(&self, backup: &TalosEtcdBackup, snapshot: &str) -> bool {
-        let ask = async {
+    /// Whether the store of a backup has a snapshot and its metadata file right now. Returns false
+    /// if the store does not respond.
+    pub async fn is_in_store(&self, backup: &TalosEtcdBackup, snapshot: &str) -> bool {
+        let lookup = async {
             let store = self.store(backup).await.ok()?.ok()?;
             store.has(snapshot).await.ok()
         };
-        tokio::time::timeout(LOOKUP_TIMEOUT, Box::pin(ask)).await == Ok(Some(true))
+        tokio::time::timeout(LOOKUP_TIMEOUT, Box::pin(lookup)).await == Ok(Some(true))
     }
 
     /// Returns the verified copy of the snapshot for the restore with this UID, and makes the copy
@@ -231,10 +235,10 @@ impl Snapshots {
             owner: Some(owner),
         };
         let control_planes = self.machines.find(&Key::ControlPlane(cluster.name.clone()));
-        let lacks_encryption_keys = packed.keys().is_some_and(|keys| {
+        let lacks_encryption_keys = packed.encryption_keys().is_some_and(|keys| {
             keys.are_missing_on(control_planes.iter().map(|machine| machine.object()))
         });
-        match packed.keep(&folder).await {
+        match packed.copy_and_verify(&folder).await {
             Ok(_) if lacks_encryption_keys => Err(anyhow!(KEYS_NOT_RUNNING)),
             Ok((copy, _)) => Ok(copy),
             Err(error) if error.is::<WrongKey>() => Err(anyhow!(
@@ -250,14 +254,14 @@ impl Snapshots {
     /// kept for the next restore of the cluster [restore-outlives-deletion].
     pub async fn forget(&self, restore: &TalosOperation) {
         let uid = restore.uid().unwrap_or_default();
-        let own = copy_folder(&uid);
+        let own_folder = copy_folder(&uid);
         let had_copy = self.copies.lock().await.remove(&uid).is_some();
         if let Some(cluster) = self.clusters.named(&restore.spec.cluster_ref.name) {
             let inherited = inherited_folder(&cluster);
             match EtcdState::after(restore) {
-                EtcdState::Wiped if own.is_dir() => {
+                EtcdState::Wiped if own_folder.is_dir() => {
                     tokio::fs::remove_dir_all(&inherited).await.ok();
-                    tokio::fs::rename(&own, &inherited).await.ok();
+                    tokio::fs::rename(&own_folder, &inherited).await.ok();
                 }
                 // Delete the inherited copy only if this process has just run the restore. A
                 // restore that ended long ago does not prove that etcd works today.
@@ -267,14 +271,14 @@ impl Snapshots {
                 _ => {}
             }
         }
-        tokio::fs::remove_dir_all(own).await.ok();
+        tokio::fs::remove_dir_all(own_folder).await.ok();
     }
 }
 
 /// Whether a local folder has a copy of the snapshot.
 async fn has_copy(folder: &Path, snapshot: &str) -> bool {
     match Store::folder(folder) {
-        Ok(store) => Packed::is_kept(folder, &store.find(snapshot).await),
+        Ok(store) => Packed::has_copy_in(folder, &store.find(snapshot).await),
         Err(_) => false,
     }
 }

@@ -1,4 +1,5 @@
-//! Renders configurations of machines from the objects and secrets of their cluster.
+//! Renders the configurations of machines from their sources: the TalosCluster, its
+//! TalosConfigPatches and TalosStorages, and its secrets bundle.
 
 use super::commits::Commits;
 use super::services::Services;
@@ -64,7 +65,7 @@ impl SourceReader {
     }
 
     /// Returns the sources of a cluster from the caches, which may be some seconds old.
-    pub async fn stored(&self, cluster: &Managed) -> Result<Sources, ReadError> {
+    pub async fn read_cached(&self, cluster: &Managed) -> Result<Sources, ReadError> {
         Ok(Sources {
             secrets: self.services.machines.visited_secrets(cluster).await?,
             patches: self.patches.all(),
@@ -79,7 +80,7 @@ impl SourceReader {
     /// Reads the sources of a machine's cluster from the API server, because the caches may be
     /// stale [read-live-before-acting]. Returns `None` if the cluster or its secrets can no longer
     /// be used, or if Ichor's namespace is being deleted.
-    pub async fn latest(&self, machine: &TalosMachine) -> anyhow::Result<Option<Sources>> {
+    pub async fn read_live(&self, machine: &TalosMachine) -> anyhow::Result<Option<Sources>> {
         let Some(reference) = &machine.spec.cluster_ref else {
             return Ok(None);
         };
@@ -114,13 +115,13 @@ impl SourceReader {
         }))
     }
 
-    /// Whether the caches have the same patches and storages of a cluster as the API server. They
-    /// may differ if a watch has stalled while a commit was being applied.
+    /// Whether the caches have the same TalosConfigPatches and TalosStorages of a cluster as the
+    /// API server. They may differ if a watch has stalled while a Git commit was being applied.
     pub async fn are_current(&self, cluster: &str) -> Result<bool, kube::Error> {
-        let patches = is_current(&self.patches, &self.patches_live, |patch| {
+        let patches = is_cache_current(&self.patches, &self.patches_live, |patch| {
             patch.spec.cluster_ref.name == cluster
         });
-        let storages = is_current(&self.storages, &self.storages_live, |storage| {
+        let storages = is_cache_current(&self.storages, &self.storages_live, |storage| {
             storage.spec.cluster_ref.name == cluster
         });
         Ok(patches.await? && storages.await?)
@@ -142,7 +143,7 @@ impl Sources {
     }
 
     /// Returns the hash of the keys in the secrets bundle.
-    pub fn keys(&self) -> String {
+    pub fn keys_hash(&self) -> String {
         ichor_machineconfig::Keys::of_bundle(&self.secrets).hash()
     }
 
@@ -152,19 +153,22 @@ impl Sources {
     }
 
     /// Renders the first configuration of a machine with the versions that the control planes run.
-    pub async fn first(&self, machine: &TalosMachine, facts: &Facts) -> FirstRender {
+    pub async fn render_first(&self, machine: &TalosMachine, facts: &Facts) -> FirstRender {
         if let Some(defect) = &self.secrets.defect {
             return FirstRender::Failed(defect.to_string());
         }
         let Ok(version) = facts.kubernetes_version(&self.cluster) else {
             return FirstRender::AwaitsVersion;
         };
-        let mut new = machine.clone();
-        new.status.get_or_insert_default().kubernetes_version = Some(version.to_owned());
+        let mut new_machine = machine.clone();
+        new_machine
+            .status
+            .get_or_insert_default()
+            .kubernetes_version = Some(version.to_owned());
         // An error can be ignored here, because a rule of the machine reconciler reports why there
         // is no installer image.
         let image = facts.install_image(&self.cluster).ok().flatten();
-        if let (Some(install), Some(image)) = (&mut new.spec.install, image) {
+        if let (Some(install), Some(image)) = (&mut new_machine.spec.install, image) {
             install.image = Some(image);
         }
         let others = facts
@@ -173,51 +177,51 @@ impl Sources {
             .iter()
             .map(|other| other.object());
         let secrets = encryption::beside(&self.secrets, others);
-        match self.checked_first(&new, &secrets).await {
+        match self.render_and_check_first(&new_machine, &secrets).await {
             Ok(rendered) => FirstRender::Rendered(rendered),
             Err(why) => FirstRender::Failed(why),
         }
     }
 
     /// Renders a first configuration, and checks that its addresses conflict with no other machine.
-    async fn checked_first(
+    async fn render_and_check_first(
         &self,
         machine: &TalosMachine,
         secrets: &Secrets,
     ) -> Result<Rendered, String> {
-        let objects = self.objects(machine).await?;
+        let objects = self.objects_for(machine).await?;
         let (rendered, added) = Among {
             secrets,
-            ..self.among()
+            ..self.render_context()
         }
         .first(&objects)?;
         if self.are_contested(machine, &added) {
             let check = |fleet: &Fleet<'_>| fleet.check_first(machine, &added);
-            self.among_others(&objects, check).await?;
+            self.check_against_fleet(&objects, check).await?;
         }
         Ok(rendered)
     }
 
     /// Renders the configuration of a machine, and compares it with `current`, which the machine
     /// runs now. Also returns the objects from which the configuration was rendered.
-    pub async fn update(
+    pub async fn render_update(
         &self,
         machine: &TalosMachine,
         current: &Config,
     ) -> Result<(Update, Objects), String> {
-        let objects = self.objects(machine).await?;
-        let mut update = self.among().update(&objects, current)?;
+        let objects = self.objects_for(machine).await?;
+        let mut update = self.render_context().update(&objects, current)?;
         if self.are_contested(machine, &update.added) {
             let check = |fleet: &Fleet<'_>| fleet.check_update(machine, &update);
-            update.shared = self.among_others(&objects, check).await?;
+            update.shared = self.check_against_fleet(&objects, check).await?;
         }
         Ok((update, objects))
     }
 
     /// Renders the configuration that the objects declare, for a machine whose current
     /// configuration was not read. The result is never sent to the machine.
-    pub async fn declared(&self, machine: &TalosMachine) -> Result<Rendered, String> {
-        let objects = self.objects(machine).await?;
+    pub async fn render_declared(&self, machine: &TalosMachine) -> Result<Rendered, String> {
+        let objects = self.objects_for(machine).await?;
         content::declared(&objects, &self.secrets, unproven_content(machine).as_ref())
             .map_err(|error| error.to_string())
     }
@@ -229,14 +233,14 @@ impl Sources {
         machine: &TalosMachine,
         change: &Content,
     ) -> Option<Vec<String>> {
-        let objects = self.objects(machine).await.ok()?;
+        let objects = self.objects_for(machine).await.ok()?;
         content::patches_of_change(&objects, &self.secrets, change)
             .ok()
             .map(Vec::from_iter)
     }
 
     /// Returns the patches, machines and secrets against which a rendered configuration is checked.
-    fn among(
+    fn render_context(
         &self,
     ) -> Among<'_, impl Iterator<Item = &TalosConfigPatch> + Clone, impl Fn() -> Vec<Stored>> {
         Among {
@@ -252,11 +256,12 @@ impl Sources {
         are_contested(machine, added, &patches)
     }
 
-    /// Runs `check` against all machines of the cluster, to find conflicting addresses.
+    /// Runs `check` against all machines of the cluster, to find conflicting addresses. `own` has
+    /// the objects of the checked machine, whose secret values are removed from an error.
     ///
     /// Patches in Secrets may set addresses too, so these Secrets are read. A patch whose Secret is
     /// missing or unusable is skipped, because its machines get no new address without it.
-    async fn among_others<T>(
+    async fn check_against_fleet<T>(
         &self,
         own: &Objects,
         check: impl FnOnce(&Fleet<'_>) -> Result<T, ConfigurationError>,
@@ -267,10 +272,10 @@ impl Sources {
             if patch.spec.secret_ref.is_some() && patch.spec.cluster_ref.name == cluster {
                 let mut copy = patch.object().clone();
                 let read = read_secret(&self.patch_secrets, &mut copy).await;
-                if read
+                let is_usable = read
                     .map_err(|error| secret_read_error(patch, &error))?
-                    .is_ok()
-                {
+                    .is_ok();
+                if is_usable {
                     secret_patches.push(copy);
                 }
             }
@@ -290,7 +295,7 @@ impl Sources {
 
     /// Returns the objects that apply to a machine, with the texts of patches read from their
     /// Secrets.
-    async fn objects(&self, machine: &TalosMachine) -> Result<Objects, String> {
+    async fn objects_for(&self, machine: &TalosMachine) -> Result<Objects, String> {
         let mut patches = applicable(&self.patches, |patch| {
             applies(&patch.spec.cluster_ref, patch.spec.target.as_ref(), machine)
         })?;
@@ -298,7 +303,7 @@ impl Sources {
             let response = read_secret(&self.patch_secrets, patch).await;
             let read = response.map_err(|error| secret_read_error(patch, &error))?;
             if patch.spec.secret_ref.is_some() {
-                self.commits.note_text(patch);
+                self.commits.note_secret_text(patch);
             }
             read.map_err(|error| format!("TalosConfigPatch {}: {error}", patch.name_any()))?;
         }
@@ -315,13 +320,13 @@ impl Sources {
 }
 
 /// Whether the cache and the API server have the same generations of the objects that match
-/// `is_own`.
-async fn is_current<K: Kind>(
+/// `in_cluster`.
+async fn is_cache_current<K: Kind>(
     store: &Store<K>,
     api: &Api<Parsed<K>>,
-    is_own: impl Fn(&K) -> bool,
+    in_cluster: impl Fn(&K) -> bool,
 ) -> Result<bool, kube::Error> {
-    let version = |object: &K| is_own(object).then(|| (object.uid(), object.meta().generation));
+    let version = |object: &K| in_cluster(object).then(|| (object.uid(), object.meta().generation));
     let stored: BTreeSet<_> = store
         .all()
         .iter()
@@ -342,13 +347,16 @@ fn secret_read_error(patch: &TalosConfigPatch, error: &kube::Error) -> String {
     )
 }
 
-/// Returns the objects that match `is_for`, sorted by name so that they always render the same
+/// Returns the objects that match `applies_to_machine`, sorted by name so that they always render the same
 /// configuration. Fails if one of them cannot be decoded, because its content is then unknown.
 fn applicable<K: Kind>(
     all: &[Arc<Parsed<K>>],
-    is_for: impl Fn(&K) -> bool,
+    applies_to_machine: impl Fn(&K) -> bool,
 ) -> Result<Vec<K>, String> {
-    let mut matching: Vec<_> = all.iter().filter(|object| is_for(object)).collect();
+    let mut matching: Vec<_> = all
+        .iter()
+        .filter(|object| applies_to_machine(object))
+        .collect();
     matching.sort_by_key(|object| object.name_any());
     matching
         .into_iter()

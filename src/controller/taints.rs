@@ -28,7 +28,7 @@ pub const NAME: &str = "taints";
 /// Number of clusters that are reconciled at the same time.
 const WORKERS: u16 = 4;
 /// Maximum time for which a drain waits for the taints to be set.
-const HEAD_START: Duration = Duration::from_secs(2);
+const FIRST_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// This reconciler has no flags.
 #[derive(Clone, Debug, clap::Args)]
@@ -51,7 +51,7 @@ pub fn add(_: &Args, _: &Metrics, manager: &mut Manager, services: &Arc<Services
     let reconciler = Taints {
         operations: manager.store(),
         machines: manager.store(),
-        clean: Memory::default(),
+        is_untainted: Memory::default(),
         started: clock::now(),
         services: Arc::clone(services),
     };
@@ -67,20 +67,20 @@ pub fn add(_: &Args, _: &Metrics, manager: &mut Manager, services: &Arc<Services
 /// its Node. The scheduler places an evicted Pod within milliseconds, so a later taint would not
 /// keep the Pod off the Nodes that are drained next.
 pub async fn await_first_attempt(services: &Services, facts: &OperationFacts, tasks: &[Task]) {
-    let cordons = tasks
+    let is_about_to_cordon = tasks
         .iter()
         .any(|task| task.step() == Some(&Step::Drain) && task.entry.cordoned.is_none());
-    if !cordons {
+    if !is_about_to_cordon {
         return;
     }
     let Some(cluster) = facts.cluster.as_ref() else {
         return;
     };
     let wanted = upcoming::tainted(cluster, &facts.operation);
-    let end = clock::monotonic() + HEAD_START;
+    let deadline = clock::monotonic() + FIRST_ATTEMPT_TIMEOUT;
     while !wanted.is_empty()
-        && services.has_tainted.get(&cluster.name_any()) != Some(true)
-        && clock::monotonic() < end
+        && services.taints_attempted.get(&cluster.name_any()) != Some(true)
+        && clock::monotonic() < deadline
     {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
@@ -90,7 +90,7 @@ struct Taints {
     operations: Store<TalosOperation>,
     machines: Store<TalosMachine>,
     /// Whether a cluster is known to have no tainted Node, by cluster name.
-    clean: Memory<bool>,
+    is_untainted: Memory<bool>,
     /// When this reconciler started. A cluster that was created later has no leftover taints.
     started: Timestamp,
     services: Arc<Services>,
@@ -109,13 +109,13 @@ impl Reconciler for Taints {
             .iter()
             .flat_map(|operation| upcoming::tainted(&cluster, operation))
             .collect();
-        let is_done = self.update(cluster, &wanted).await;
-        self.clean
-            .set(name.to_owned(), is_done && wanted.is_empty());
+        let has_succeeded = self.update(cluster, &wanted).await;
+        self.is_untainted
+            .set(name.to_owned(), has_succeeded && wanted.is_empty());
         self.services
-            .has_tainted
+            .taints_attempted
             .set(name.to_owned(), !wanted.is_empty());
-        Ok(if is_done {
+        Ok(if has_succeeded {
             Next::OnEvent
         } else {
             Next::After(self.services.recheck)
@@ -124,8 +124,8 @@ impl Reconciler for Taints {
 
     async fn deleted(&self, cluster: &TalosCluster) {
         self.update(Arc::new(cluster.clone().into()), &[]).await;
-        self.clean.forget(&cluster.name_any());
-        self.services.has_tainted.forget(&cluster.name_any());
+        self.is_untainted.forget(&cluster.name_any());
+        self.services.taints_attempted.forget(&cluster.name_any());
     }
 }
 
@@ -137,7 +137,7 @@ impl Taints {
         let is_new = cluster
             .creation_timestamp()
             .is_some_and(|created| created.0 > self.started);
-        if machines.is_empty() && self.clean.get(&name).unwrap_or(is_new) {
+        if machines.is_empty() && self.is_untainted.get(&name).unwrap_or(is_new) {
             return true;
         }
         let result = Box::pin(self.set_taints(cluster, machines)).await;

@@ -72,7 +72,7 @@ pub fn add(args: &Args, metrics: &Metrics, manager: &mut Manager, services: &Arc
         operations: manager.store(),
         services: Arc::clone(services),
         egress_ports: args.backup_egress_ports.clone(),
-        marking: Mutex::default(),
+        restore_mark_is_set: Mutex::default(),
         stop: manager.stop(),
     };
     manager.add(Arc::new(reconciler), WORKERS);
@@ -88,9 +88,11 @@ struct Backups {
     services: Arc<Services>,
     /// The ports that the controller's NetworkPolicy allows. Empty if it allows all ports.
     egress_ports: Vec<u16>,
-    /// Whether this process has set the restore mark and still has to remove it. A snapshot of
-    /// Ichor's own cluster holds the mutex for as long as it needs the mark.
-    marking: Mutex<bool>,
+    /// Whether this process has set the restore mark and still has to remove it. The mark is a
+    /// Lease that is set while a snapshot of Ichor's own cluster begins, so that a leader can later
+    /// tell that etcd was restored from the snapshot. The worker that takes such a snapshot holds
+    /// the mutex for as long as it needs the mark.
+    restore_mark_is_set: Mutex<bool>,
     stop: CancellationToken,
 }
 
@@ -138,8 +140,8 @@ impl Reconciler for Backups {
         let next = self.stop.run_until_cancelled(work).await;
         // A cancelled or failed snapshot may have left the restore mark behind. If the mutex is
         // locked, another worker is using the mark and will remove it.
-        if let Ok(mut is_marked) = self.marking.try_lock() {
-            self.unmark(&mut is_marked).await?;
+        if let Ok(mut is_marked) = self.restore_mark_is_set.try_lock() {
+            self.remove_restore_mark(&mut is_marked).await?;
         }
         next.unwrap_or(Ok(Next::OnEvent))
     }
@@ -155,7 +157,7 @@ impl Backups {
             .machines
             .managed(&backup.spec.cluster_ref.name)
             .await;
-        let is_inside = cluster.as_ref().is_ok_and(|cluster| {
+        let is_store_in_cluster = cluster.as_ref().is_ok_and(|cluster| {
             let machines = self.machines.find(&Key::Cluster(cluster.name.clone()));
             is_inside(
                 &backup,
@@ -165,15 +167,16 @@ impl Backups {
             )
         });
         let was_requested = is_requested(&backup);
-        let problem = match Box::pin(self.work(&mut backup, &mut status, cluster)).await {
-            Ok(()) => None,
-            Err(Failure::Problem(problem)) => Some(problem),
-            Err(Failure::Transient(error)) => return Err(error),
-        };
+        let problem =
+            match Box::pin(self.list_take_and_prune(&mut backup, &mut status, cluster)).await {
+                Ok(()) => None,
+                Err(Failure::Problem(problem)) => Some(problem),
+                Err(Failure::Transient(error)) => return Err(error),
+            };
         let next = backup::report(
             &mut status,
             &backup,
-            (problem, is_inside),
+            (problem, is_store_in_cluster),
             self.services.recheck,
             clock::now(),
         );
@@ -195,7 +198,7 @@ impl Backups {
         // Remove the request annotation only after the status is written, because a client that
         // waits for the request then reads the result from the status.
         if was_requested {
-            snapshots.request(&backup, false).await?;
+            snapshots.set_requested(&backup, false).await?;
         }
         Ok(next)
     }
@@ -203,7 +206,7 @@ impl Backups {
     /// Lists the store, takes a snapshot if one is due, and applies the retention. The results go
     /// into `status`. Before a snapshot begins, it is recorded in the API server, and `backup` is
     /// replaced with the written object.
-    async fn work(
+    async fn list_take_and_prune(
         &self,
         backup: &mut TalosEtcdBackup,
         status: &mut TalosEtcdBackupStatus,
@@ -214,7 +217,8 @@ impl Backups {
             .store(backup)
             .await
             .map_err(|error| Failure::Transient(error.into()))??;
-        self.list(backup, &store, status, SNAPSHOTS_MAX).await?;
+        self.list_into_status(backup, &store, status, SNAPSHOTS_MAX)
+            .await?;
         // If the active snapshot is not in the store, an earlier attempt was interrupted.
         let interrupted = status
             .active
@@ -223,8 +227,8 @@ impl Backups {
         if let Some(active) = &interrupted
             && matches!(store.record(&active.name).await, Ok(None))
         {
-            // The record of a snapshot is written last. Files without a record are left over from
-            // the interrupted attempt, and can be deleted.
+            // The metadata file of a snapshot is written last. Without it, the other files are left
+            // over from the interrupted attempt, and can be deleted.
             store.delete(&active.name).await.ok();
         }
         let cluster = cluster.map_err(|error| match error {
@@ -235,10 +239,11 @@ impl Backups {
             },
         })?;
         let now = clock::now();
-        let replacement = needs_replacement(backup, status).then_some(SnapshotCause::Schedule);
+        let replacement_cause =
+            needs_replacement(backup, status).then_some(SnapshotCause::Schedule);
         let Some(cause) = due(backup, now)
             .or(interrupted.map(|active| active.cause))
-            .or(replacement)
+            .or(replacement_cause)
         else {
             return Ok(());
         };
@@ -271,11 +276,11 @@ impl Backups {
             machine: source.machine.metadata.name.clone(),
             cause,
         };
-        let begun = TalosEtcdBackupStatus {
+        let with_active = TalosEtcdBackupStatus {
             active: Some(active.clone()),
             ..status.clone()
         };
-        let written = status::put(&snapshots.api, backup, begun).await?;
+        let written = status::put(&snapshots.api, backup, with_active).await?;
         status::publish(&self.events, &*backup, &written).await;
         *backup = written;
         let take = |store| Box::pin(self.take(backup, &cluster, (&source, store), &active));
@@ -315,7 +320,9 @@ impl Backups {
         status: &mut TalosEtcdBackupStatus,
         newest: &Snapshot,
     ) -> Result<(), Problem> {
-        let files = self.list(backup, store, status, usize::MAX).await?;
+        let files = self
+            .list_into_status(backup, store, status, usize::MAX)
+            .await?;
         for file in expired(backup, &files, newest) {
             let failed = |error| {
                 Problem::new(
@@ -332,7 +339,7 @@ impl Backups {
     }
 
     /// Lists at most `limit` of the backup's snapshots in the store, and notes them in `status`.
-    async fn list(
+    async fn list_into_status(
         &self,
         backup: &TalosEtcdBackup,
         store: &Destination,
@@ -343,12 +350,12 @@ impl Backups {
         let files = store
             .list(|file| is_taken_by(file, &name), &status.snapshots, limit)
             .await
-            .map_err(|error| self.unavailable(backup, &error))?;
+            .map_err(|error| self.store_problem(backup, &error))?;
         // Another cluster may write to the same folder. The cluster ID tells its snapshots apart.
         let cluster = self.services.clusters.named(&backup.spec.cluster_ref.name);
         let cluster_id = cluster.and_then(|cluster| cluster.status.as_ref()?.cluster_id.clone());
         let listing = Listing {
-            location: &ichor_crds::text::bounded(store.place(), 1024),
+            location: &ichor_crds::text::bounded(store.location(), 1024),
             files: &files,
             cluster_id: cluster_id.as_deref(),
         };
@@ -358,7 +365,7 @@ impl Backups {
 
     /// Describes an error of the store. If the store is unreachable and the NetworkPolicy does not
     /// allow its port, the problem names that as the cause.
-    fn unavailable(&self, backup: &TalosEtcdBackup, error: &StoreError) -> Problem {
+    fn store_problem(&self, backup: &TalosEtcdBackup, error: &StoreError) -> Problem {
         let url = backup
             .spec
             .destination

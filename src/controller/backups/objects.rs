@@ -57,15 +57,15 @@ impl Backups {
 /// observed endpoint, the versions and the rotated CAs are kept.
 fn list_item(object: &impl Serialize) -> Value {
     let mut value = serde_json::to_value(object).unwrap_or_default();
-    let mut keep = |part: &str, is_kept: fn(&str) -> bool| {
+    let mut retain_fields = |part: &str, is_kept: fn(&str) -> bool| {
         if let Some(Value::Object(fields)) = value.get_mut(part) {
             fields.retain(|name, _| is_kept(name));
         }
     };
-    keep("metadata", |name| {
+    retain_fields("metadata", |name| {
         ["name", "namespace", "labels"].contains(&name)
     });
-    keep("status", |name| {
+    retain_fields("status", |name| {
         name.starts_with("observedEndpoint")
             || ["talosVersion", "kubernetesVersion", "rotatedCAs"].contains(&name)
     });

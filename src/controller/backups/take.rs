@@ -1,10 +1,10 @@
-//! Takes one etcd snapshot and writes it to the store, together with a record that describes it. An
-//! encrypted backup also stores the objects of the cluster.
+//! Takes one etcd snapshot and writes it to the store, together with its record, a JSON file with
+//! metadata. An encrypted backup also stores the objects of the cluster.
 
 use super::Backups;
 use crate::access::store::{Store, encrypt};
 use crate::access::{Managed, Source, owner};
-use crate::controller::restored::mark;
+use crate::controller::restored::set_restore_mark;
 use anyhow::{Result, anyhow};
 use ichor_core::backup::{Record, objects_of, record_of};
 use ichor_crds::{ActiveSnapshot, Snapshot, TalosEtcdBackup};
@@ -35,7 +35,7 @@ impl Backups {
         );
         let (packing, parts) = store.pack(name, recipients.unwrap_or_default()).await?;
         let content = packing
-            .finish(self.read(cluster, source, parts).await)
+            .finish(self.read_with_restore_mark(cluster, source, parts).await)
             .await?;
         // The objects include Secrets, so they are stored only if they can be encrypted.
         if let Some(recipients) = recipients {
@@ -66,7 +66,7 @@ impl Backups {
         };
         let record = Record {
             snapshot,
-            encryption: source.keys().await,
+            encryption: source.encryption_keys().await,
         };
         store
             .write(&record_of(name), serde_json::to_vec_pretty(&record)?)
@@ -76,9 +76,9 @@ impl Backups {
 
     /// Removes the restore mark if this process has set it. If the mark stayed, the next leader
     /// would assume that etcd was restored, and would pause all requests.
-    pub(super) async fn unmark(&self, is_marked: &mut bool) -> Result<()> {
+    pub(super) async fn remove_restore_mark(&self, is_marked: &mut bool) -> Result<()> {
         if *is_marked {
-            mark(&self.leases, false).await?;
+            set_restore_mark(&self.leases, false).await?;
             *is_marked = false;
         }
         Ok(())
@@ -89,7 +89,7 @@ impl Backups {
     /// A snapshot of Ichor's own cluster must contain the restore mark, so that a leader that
     /// starts from this snapshot knows that etcd was restored [restores-start-nothing]. The mark is
     /// therefore set before the read begins, and removed when the first part has arrived.
-    async fn read(
+    async fn read_with_restore_mark(
         &self,
         cluster: &Managed,
         source: &Source,
@@ -104,13 +104,13 @@ impl Backups {
         if !self.services.machines.runs_in(cluster) {
             return read(parts).await;
         }
-        let mut is_marked = self.marking.lock().await;
+        let mut is_marked = self.restore_mark_is_set.lock().await;
         *is_marked = true;
         let (sender, mut receiver) = mpsc::channel(1);
-        let marked = mark(&self.leases, true).await;
+        let marked = set_restore_mark(&self.leases, true).await;
         let forward = async {
             let mut part = receiver.recv().await;
-            self.unmark(&mut is_marked).await?;
+            self.remove_restore_mark(&mut is_marked).await?;
             drop(is_marked);
             while let Some(next) = part {
                 if parts.is_closed() {

@@ -1,6 +1,5 @@
 //! Reads manifests, Cilium and Nodes from managed clusters in background tasks, so that a slow
-//! cluster does not delay the reconciler. One such read is called a look. The result of the last
-//! look is cached.
+//! cluster does not delay the reconciler. The result of the last read is cached.
 
 use crate::access::{Machine, ManifestMode, ReadError};
 use crate::controller::runner::address;
@@ -20,46 +19,46 @@ use tokio::sync::Semaphore;
 
 /// Time after which a cluster is read again although its state is unchanged, because users may have
 /// edited objects in the cluster.
-pub const AGAIN: Duration = Duration::from_mins(9);
+pub const MAX_RESULT_AGE: Duration = Duration::from_mins(9);
 /// Time limit for one background read of a cluster.
 const TIMEOUT: Duration = Duration::from_mins(2);
-/// Limits how many looks run at the same time, and thereby the memory that manifests take.
+/// Limits how many reads run at the same time, and thereby the memory that manifests take.
 static SLOTS: Semaphore = Semaphore::const_new(2);
 
-/// What a look has found, or why it has failed.
+/// What a read has found, or why it has failed.
 pub type Seen<T> = Arc<Result<T, String>>;
 
-/// Runs one kind of look, and caches the last result for each cluster.
-pub struct Looks<T> {
-    last: Memory<LastLook<T>>,
-    /// Wakes the cluster's reconciler when a look has finished.
+/// Runs one kind of read, and caches the last result for each cluster.
+pub struct BackgroundReads<T> {
+    last: Memory<LastRead<T>>,
+    /// Wakes the cluster's reconciler when a read has finished.
     pub waker: OnceLock<Waker>,
 }
 
-/// The latest look at one cluster.
-struct LastLook<T> {
-    /// Digest of the cluster's state when the look began.
+/// The latest read of one cluster.
+struct LastRead<T> {
+    /// Digest of the cluster's state when the read began.
     state: Digest,
-    /// When the look finished, or when it began if it is still running.
+    /// When the read finished, or when it began if it is still running.
     updated_at: Instant,
-    /// `None` while the look is running.
-    seen: Option<Seen<T>>,
+    /// `None` while the read is running.
+    result: Option<Seen<T>>,
 }
 
 // A derived `Clone` would require `T: Clone`, although the result is behind an `Arc`.
-impl<T> Clone for LastLook<T> {
+impl<T> Clone for LastRead<T> {
     fn clone(&self) -> Self {
         Self {
             state: self.state,
             updated_at: self.updated_at,
-            seen: self.seen.clone(),
+            result: self.result.clone(),
         }
     }
 }
 
 /// Returns a digest that changes whenever the bootstrap manifests of a control plane may have
 /// changed. Returns `None` if the machine is not running.
-pub fn state(machine: &TalosMachine) -> Option<Digest> {
+pub fn manifests_digest(machine: &TalosMachine) -> Option<Digest> {
     let status = machine.status.as_ref()?;
     if !is_running(machine) {
         return None;
@@ -71,7 +70,7 @@ pub fn state(machine: &TalosMachine) -> Option<Digest> {
     )))
 }
 
-impl<T: Send + Sync + 'static> Looks<T> {
+impl<T: Send + Sync + 'static> BackgroundReads<T> {
     pub fn new() -> Arc<Self> {
         Arc::new(Self {
             last: Memory::default(),
@@ -79,11 +78,11 @@ impl<T: Send + Sync + 'static> Looks<T> {
         })
     }
 
-    /// Returns the cached result for the cluster `name`, or `None` while a look is running.
+    /// Returns the cached result for the cluster `name`, or `None` while a read is running.
     ///
     /// If there is no result for this `state`, or the result is older than `max_age`, `read` is
     /// started in the background. The reconciler is woken when it has finished.
-    pub fn look<F>(
+    pub fn cached_or_start<F>(
         self: &Arc<Self>,
         name: String,
         (state, max_age): (Digest, Duration),
@@ -94,38 +93,38 @@ impl<T: Send + Sync + 'static> Looks<T> {
     {
         if let Some(last) = self.last.get(&name)
             && last.state == state
-            && (last.seen.is_none() || clock::monotonic() < last.updated_at + max_age)
+            && (last.result.is_none() || clock::monotonic() < last.updated_at + max_age)
         {
-            return last.seen;
+            return last.result;
         }
-        let running = LastLook {
+        let running = LastRead {
             state,
             updated_at: clock::monotonic(),
-            seen: None,
+            result: None,
         };
         self.last.set(name.clone(), running);
-        let looks = Arc::clone(self);
+        let reads = Arc::clone(self);
         let read = Box::pin(read());
         tokio::spawn(async move {
             let _slot = SLOTS.acquire().await;
-            let seen = tokio::time::timeout(TIMEOUT, read)
+            let result = tokio::time::timeout(TIMEOUT, read)
                 .await
                 .unwrap_or_else(|_| Err("it does not respond in time".to_owned()));
-            if let Err(error) = &seen {
+            if let Err(error) = &result {
                 tracing::debug!(
                     cluster = name,
                     error,
                     "the objects of the cluster could not be read"
                 );
             }
-            looks.last.known(&name, |last| {
-                // Discard the result if a look for another state has begun meanwhile.
+            reads.last.known(&name, |last| {
+                // Discard the result if a read for another state has begun meanwhile.
                 if last.state == state {
                     last.updated_at = clock::monotonic();
-                    last.seen = Some(Arc::new(seen));
+                    last.result = Some(Arc::new(result));
                 }
             });
-            if let Some(waker) = looks.waker.get() {
+            if let Some(waker) = reads.waker.get() {
                 waker.wake(name);
             }
         });

@@ -39,7 +39,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
 use kube::api::PostParams;
 use kube::{Api, Resource, ResourceExt};
-use looks::{AGAIN, Looks};
+use looks::{BackgroundReads, MAX_RESULT_AGE};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -74,8 +74,8 @@ pub fn add(_: &Args, metrics: &Metrics, manager: &mut Manager, services: &Arc<Se
         let (metrics, clusters) = (metrics.clone(), clusters.clone());
         move || metrics.count(&clusters.all())
     });
-    let (manifests, cilium) = (Looks::new(), Looks::new());
-    let nodes = Looks::new();
+    let (manifests, cilium) = (BackgroundReads::new(), BackgroundReads::new());
+    let nodes = BackgroundReads::new();
     let reconciler = ClusterReconciler {
         api: manager.api(),
         events: manager.events.clone(),
@@ -158,7 +158,8 @@ fn running_changed(before: &TalosMachine, now: &TalosMachine) -> bool {
         || keys_hash(before) != keys_hash(now)
         || (&before.spec.install, &before.spec.upgrade_hold)
             != (&now.spec.install, &now.spec.upgrade_hold)
-        || (keys_hash(now).is_some() && looks::state(before) != looks::state(now))
+        || (keys_hash(now).is_some()
+            && looks::manifests_digest(before) != looks::manifests_digest(now))
 }
 
 /// Returns the times when the CAs of a cluster expire.
@@ -182,9 +183,9 @@ struct ClusterReconciler {
     patches: Store<TalosConfigPatch>,
     storages: Store<TalosStorage>,
     new_operations: Api<TalosOperation>,
-    manifests: Arc<Looks<Vec<ManifestObject>>>,
-    cilium: Arc<Looks<(Found, ControlPlane)>>,
-    nodes: Arc<Looks<NodeList>>,
+    manifests: Arc<BackgroundReads<Vec<ManifestObject>>>,
+    cilium: Arc<BackgroundReads<(Found, ControlPlane)>>,
+    nodes: Arc<BackgroundReads<NodeList>>,
     /// The clusters that this process has seen without an automatic handover, and when it began.
     known: Memory<()>,
     since: Timestamp,
@@ -276,7 +277,10 @@ impl ClusterReconciler {
             now,
         };
         let mut again = Box::pin(self.follow_policies(&facts, &mut status, read_at)).await?;
-        let wait = self.services.commits.wait(&cluster.name_any(), read_at);
+        let wait = self
+            .services
+            .commits
+            .remaining_wait(&cluster.name_any(), read_at);
         let edits = match wait {
             Some(_) => pruned::Edits::Ongoing,
             None => pruned::Edits::Stopped,
@@ -347,9 +351,15 @@ impl ClusterReconciler {
         let name = cluster.name_any();
         let services = || Arc::clone(&self.services);
         let ended = operations.iter().filter(|it| is_over(it)).count();
-        let state = digest((&cluster.metadata.uid, looks::state(source), ended));
+        let state = digest((
+            &cluster.metadata.uid,
+            looks::manifests_digest(source),
+            ended,
+        ));
         let read = || looks::manifests(services(), name.clone(), source.clone());
-        let manifests = self.manifests.look(name.clone(), (state, AGAIN), read);
+        let manifests = self
+            .manifests
+            .cached_or_start(name.clone(), (state, MAX_RESULT_AGE), read);
         if let Some(Ok(objects)) = manifests.as_deref() {
             ichor_core::cluster::manifests::report(status, cluster, objects.clone(), clock::now());
         }
@@ -357,11 +367,12 @@ impl ClusterReconciler {
         let again = if cilium::is_polled(cluster, status) {
             self.services.recheck
         } else {
-            AGAIN
+            MAX_RESULT_AGE
         };
         let state = digest((state, cluster.metadata.generation));
         let read = || looks::cilium(services(), name.clone(), source.clone());
-        self.cilium.look(name.clone(), (state, again), read)
+        self.cilium
+            .cached_or_start(name.clone(), (state, again), read)
     }
 
     /// Reports the Nodes that are short of disk space, and those that an adoption has left out, or that have joined without Ichor.
@@ -380,7 +391,9 @@ impl ClusterReconciler {
         let read = || looks::nodes(Arc::clone(&self.services), cluster.name_any());
         // The next reconcile may come a little early.
         let again = Self::nodes_interval(status, machines) * 3 / 4;
-        let seen = self.nodes.look(cluster.name_any(), (state, again), read);
+        let seen = self
+            .nodes
+            .cached_or_start(cluster.name_any(), (state, again), read);
         let Some(Ok(nodes)) = seen.as_deref() else {
             return;
         };

@@ -17,36 +17,36 @@ pub(super) struct Abandoned {
     /// The disruption lock that the deleted request still holds.
     lease: Arc<DisruptionLease>,
     /// When the reboot is overdue, and stops blocking other requests.
-    until: Instant,
+    overdue_at: Instant,
     /// The request that has taken over the machine, if any.
-    heir: Option<Purpose>,
+    successor: Option<Purpose>,
 }
 
 impl DisruptionLocks {
     /// Notes that a request was deleted while it was rebooting `machine`. Other requests wait for
-    /// at most `longest`.
-    pub fn abandon(&self, purpose: &Purpose, machine: &str, longest: Duration) {
+    /// at most `max_wait`.
+    pub fn abandon(&self, purpose: &Purpose, machine: &str, max_wait: Duration) {
         for ((cluster, _), lease) in self.leases_of(purpose) {
             let abandoned = Abandoned {
                 machine: machine.to_owned(),
                 request: purpose.clone(),
                 lease,
-                until: clock::monotonic() + longest,
-                heir: None,
+                overdue_at: clock::monotonic() + max_wait,
+                successor: None,
             };
             self.abandoned().insert(cluster, abandoned);
         }
     }
 
-    /// Lets the request `heir` take over `machine` from a deleted reboot, and releases the lock of
-    /// that reboot. `heir` must affect no other machine.
-    pub async fn take_over(&self, machine: &str, heir: &Purpose) {
+    /// Lets the request `successor` take over `machine` from a deleted reboot, and releases the lock of
+    /// that reboot. `successor` must affect no other machine.
+    pub async fn take_over(&self, machine: &str, successor: &Purpose) {
         let lease = self
             .abandoned()
             .values_mut()
             .find(|reboot| reboot.machine == machine)
             .map(|reboot| {
-                reboot.heir = Some(heir.clone());
+                reboot.successor = Some(successor.clone());
                 Arc::clone(&reboot.lease)
             });
         if let Some(lease) = lease {
@@ -54,18 +54,18 @@ impl DisruptionLocks {
         }
     }
 
-    /// Notes that the request `heir` has ended. If it had taken over a machine, the deleted reboot
+    /// Notes that the request `successor` has ended. If it had taken over a machine, the deleted reboot
     /// of that machine no longer blocks other requests.
-    pub fn repaired(&self, heir: &Purpose) {
+    pub fn end_takeover(&self, successor: &Purpose) {
         self.abandoned()
-            .retain(|_, reboot| reboot.heir.as_ref() != Some(heir));
+            .retain(|_, reboot| reboot.successor.as_ref() != Some(successor));
     }
 
     /// Notes that the reboot of the request `deleted` is over. If another request has taken over
     /// the machine, all others keep waiting until that request has ended.
-    pub fn returned(&self, deleted: &Purpose) {
+    pub fn end_abandoned_reboot(&self, deleted: &Purpose) {
         self.abandoned()
-            .retain(|_, reboot| reboot.request != *deleted || reboot.heir.is_some());
+            .retain(|_, reboot| reboot.request != *deleted || reboot.successor.is_some());
     }
 
     /// Describes the deleted request that blocks `purpose` in a cluster, for use in a message.
@@ -74,7 +74,7 @@ impl DisruptionLocks {
         let reboots = self.abandoned();
         let found = reboots
             .get(cluster)
-            .filter(|reboot| reboot.heir.as_ref() != Some(purpose))?;
+            .filter(|reboot| reboot.successor.as_ref() != Some(purpose))?;
         Some(format!("{}, which was deleted,", found.request.name))
     }
 
@@ -85,7 +85,7 @@ impl DisruptionLocks {
             .abandoned
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
-        reboots.retain(|_, reboot| clock::monotonic() < reboot.until);
+        reboots.retain(|_, reboot| clock::monotonic() < reboot.overdue_at);
         reboots
     }
 }

@@ -21,7 +21,7 @@ pub async fn compare(
     cluster: &Managed,
     read: &Machine,
 ) -> Result<Compared, ReadError> {
-    let sources = context.sources.stored(cluster).await?;
+    let sources = context.sources.read_cached(cluster).await?;
     // The semaphore is never closed.
     let _slot = COMPARISONS.acquire().await.ok();
     let Some((hash, current)) = read.current_configuration().await? else {
@@ -41,7 +41,7 @@ pub async fn compare(
         return Err(ReadError::Transient(edited));
     }
     let mut objects = None;
-    let comparison = match sources.update(&facts.machine, &current).await {
+    let comparison = match sources.render_update(&facts.machine, &current).await {
         Ok((mut update, used)) => {
             if update.unconfirmed_disk.is_some() {
                 update.confirm_disk(&read.disks().await?);

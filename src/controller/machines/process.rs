@@ -88,15 +88,15 @@ impl Process for Context {
     }
 
     fn edits_end_in(&self, cluster: &str, read_at: Instant) -> Option<Duration> {
-        self.services.commits.wait(cluster, read_at)
+        self.services.commits.remaining_wait(cluster, read_at)
     }
 
     fn bootstrap_age(&self, cluster: &TalosCluster) -> Duration {
         let uid = cluster.uid().unwrap_or_default();
         let status = cluster.status.as_ref();
-        let record = status.and_then(|status| status.bootstrap.as_ref());
-        if let Some(record) = record.filter(|record| record.completed_at.is_none()) {
-            let recorded_at = record.recorded_at.as_ref().map(|at| at.0);
+        let bootstrap = status.and_then(|status| status.bootstrap.as_ref());
+        if let Some(bootstrap) = bootstrap.filter(|bootstrap| bootstrap.completed_at.is_none()) {
+            let recorded_at = bootstrap.recorded_at.as_ref().map(|at| at.0);
             return self.bootstraps.age(&uid, recorded_at);
         }
         self.bootstraps.forget(&uid);

@@ -139,7 +139,7 @@ impl Reader for Context {
     }
 
     async fn keys(&self, cluster: &Managed) -> Result<String, Unread> {
-        Ok(self.sources.stored(cluster).await?.keys())
+        Ok(self.sources.read_cached(cluster).await?.keys_hash())
     }
 
     async fn render_first(
@@ -147,10 +147,10 @@ impl Reader for Context {
         cluster: &Managed,
         facts: &Facts,
     ) -> Result<FirstConfiguration, Unread> {
-        let sources = self.sources.stored(cluster).await?;
+        let sources = self.sources.read_cached(cluster).await?;
         Ok(FirstConfiguration {
-            keys: sources.keys(),
-            rendered: Box::pin(sources.first(&facts.machine, facts)).await,
+            keys: sources.keys_hash(),
+            rendered: Box::pin(sources.render_first(&facts.machine, facts)).await,
         })
     }
 
@@ -158,8 +158,8 @@ impl Reader for Context {
         let Some((registration, version)) = facts.schematic_to_register() else {
             return Ok(());
         };
-        // A machine may wait for its turn through many reconciles. Remember the registration, so
-        // that the Image Factory is not asked again each time.
+        // A machine may be reconciled many times before it may be installed. Remember the
+        // registration, so that the Image Factory is not asked again each time.
         let memory = &self.memory.machines;
         let uid = uid(&facts.machine);
         let key = format!(
@@ -179,8 +179,8 @@ impl Reader for Context {
     }
 
     async fn render_declared(&self, cluster: &Managed, machine: &TalosMachine) -> Option<Rendered> {
-        let sources = self.sources.stored(cluster).await.ok()?;
-        Box::pin(sources.declared(machine)).await.ok()
+        let sources = self.sources.read_cached(cluster).await.ok()?;
+        Box::pin(sources.render_declared(machine)).await.ok()
     }
 
     async fn patches_of_change(
@@ -189,7 +189,7 @@ impl Reader for Context {
         machine: &TalosMachine,
         change: &Content,
     ) -> Option<Vec<String>> {
-        let sources = self.sources.stored(cluster).await.ok()?;
+        let sources = self.sources.read_cached(cluster).await.ok()?;
         Box::pin(sources.patches_of_change(machine, change)).await
     }
 

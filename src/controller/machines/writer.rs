@@ -98,11 +98,11 @@ async fn configure(
     let Some(live) = live.and_then(Parsed::into_complete) else {
         return Ok(Next::OnEvent);
     };
-    let sources = context.sources.latest(&live).await?;
+    let sources = context.sources.read_live(&live).await?;
     let Some(sources) = sources.filter(|sources| !sources.is_paused()) else {
         return Ok(Next::After(settings.watch));
     };
-    let record = match Box::pin(sources.first(&live, facts)).await {
+    let record = match Box::pin(sources.render_first(&live, facts)).await {
         FirstRender::Rendered(rendered) => plan.status(&live, &rendered),
         FirstRender::NotNeeded | FirstRender::AwaitsVersion | FirstRender::Failed(_) => None,
     };
@@ -116,12 +116,19 @@ async fn configure(
             .await;
         applied.answer
     };
-    let answered = |latest: &TalosMachine, recorded: &TalosMachine, answer: &Answer| {
+    let status_after_answer = |latest: &TalosMachine, recorded: &TalosMachine, answer: &Answer| {
         configured(latest, recorded, live.status.as_ref(), answer, clock::now())
     };
-    let prove = |written: &_| plan.recorded(written);
-    let called =
-        status::at_most_once(&context.statuses, &live, record, prove, send, answered).await?;
+    let into_order = |written: &_| plan.recorded(written);
+    let called = status::at_most_once(
+        &context.statuses,
+        &live,
+        record,
+        into_order,
+        send,
+        status_after_answer,
+    )
+    .await?;
     status::publish(&context.events, &live, called.latest()).await;
     let interval = if called.answered.is_some() {
         settings.recheck
@@ -159,11 +166,18 @@ async fn bootstrap(
         live = remove_retry(context, &live).await?;
     }
     let send = |order| context.services.machines.bootstrap(order);
-    let answered = |latest: &TalosCluster, recorded: &TalosCluster, answer: &Answer| {
+    let status_after_answer = |latest: &TalosCluster, recorded: &TalosCluster, answer: &Answer| {
         bootstrapped(latest, recorded, live.status.as_ref(), answer, clock::now())
     };
-    let prove = |written: &_| plan.recorded(written);
-    let call = status::at_most_once(&context.clusters, &live, record, prove, send, answered);
+    let into_order = |written: &_| plan.recorded(written);
+    let call = status::at_most_once(
+        &context.clusters,
+        &live,
+        record,
+        into_order,
+        send,
+        status_after_answer,
+    );
     Box::pin(call).await?;
     Ok(next)
 }

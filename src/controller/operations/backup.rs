@@ -8,18 +8,21 @@ use std::time::Duration;
 
 /// Checks that an upgrade has its snapshot. Returns `None` if the first machines may start.
 /// Otherwise returns a report that records the snapshot in the status, or waits for a snapshot.
-pub async fn snapshot_first(
+pub async fn await_snapshot(
     context: &Context,
     facts: &OperationFacts,
 ) -> Result<Option<Report>, kube::Error> {
     let stored = context.services.snapshots.backups.all();
     let backups: Vec<_> = stored.iter().map(|backup| backup.object()).collect();
-    // The status of a backup may list a snapshot that has vanished from the store. So ask the
-    // store, and decide again without each snapshot that is absent [the-store-is-the-truth].
+    // The status of a backup may list a snapshot that has vanished from the store. Look up the
+    // chosen snapshot in the store. If it is absent, decide again without it
+    // [the-store-is-the-truth].
     let mut absent = Vec::new();
     let decision = loop {
         match before(&facts.operation, &backups, &absent, facts.now) {
-            Before::Taken(backup, name) if !context.services.snapshots.has(backup, name).await => {
+            Before::Taken(backup, name)
+                if !context.services.snapshots.is_in_store(backup, name).await =>
+            {
                 absent.push(name);
             }
             decision => break decision,
@@ -37,7 +40,11 @@ pub async fn snapshot_first(
         }
         Before::Request(backups, wait) => {
             for backup in backups {
-                context.services.snapshots.request(backup, true).await?;
+                context
+                    .services
+                    .snapshots
+                    .set_requested(backup, true)
+                    .await?;
             }
             Some(halted(facts, Halt::Wait(wait), &context.settings))
         }

@@ -36,7 +36,7 @@ pub async fn release_lock(context: &Arc<Context>, operation: &TalosOperation) {
         // forever [dead-machines-do-not-block].
         let _overdue = timeout(context.settings.overdue, effects).await;
         context.services.locks.release(&holder).await;
-        context.services.locks.returned(&holder);
+        context.services.locks.end_abandoned_reboot(&holder);
         context.forget(&operation).await;
     });
 }

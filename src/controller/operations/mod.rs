@@ -153,7 +153,7 @@ impl Reconciler for Operations {
         let context = &self.0;
         context.forget(operation).await;
         deleted::release_lock(context, operation).await;
-        run::forget(context, operation).await;
+        run::clean_up_deleted(context, operation).await;
         if let Some(notice) = operations::deletion(operation) {
             let regarding = operation.object_ref(&());
             context.events.publish(&regarding, &notice).await;
@@ -177,7 +177,7 @@ async fn reconcile(context: &Context, name: &str) -> anyhow::Result<Next> {
         }
         if has_ended(&snapshot.operation) {
             context.forget(&snapshot.operation).await;
-            locks.repaired(&holder);
+            locks.end_takeover(&holder);
         }
         next
     }

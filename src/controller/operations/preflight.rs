@@ -34,9 +34,10 @@ pub async fn check(
     let wipes_control_plane = tasks
         .iter()
         .any(|task| task.wipes() && task.machine.is_control_plane());
-    // The operation has read only its own machines, but the checks need others too. A change may
-    // have failed on another machine. And any machine may have a control plane that is about to be
-    // wiped as its endpoint.
+    // The operation has read only its own machines, but the checks need others too. They always
+    // need the unsettled machines, because a configuration change may have failed on one of them.
+    // Before a control plane is wiped, they need all machines, because any machine may use that
+    // control plane as its cluster endpoint.
     let others = if wipes_control_plane {
         Key::Cluster(cluster.name_any())
     } else {
@@ -56,7 +57,7 @@ pub async fn check(
         let name = &operation_facts.operation.spec.cluster_ref.name;
         let access = async { machines.nodes(&machines.cluster(name).await?, None) };
         (readings.capacity, readings.obstacles) = match access.await {
-            Ok(nodes) => Box::pin(nodes.for_drains(&facts)).await,
+            Ok(nodes) => Box::pin(nodes.drain_readings(&facts)).await,
             Err(refused) => (Err(refused.to_string()), Err(refused.to_string())),
         };
         readings.capacity = readings
@@ -90,9 +91,9 @@ pub async fn check(
     {
         return Some(halted(operation_facts, Halt::Wait(wait), &context.settings));
     }
-    readings.next_boots = Box::pin(next_boots(context, &facts)).await;
+    readings.next_boots = Box::pin(read_next_boots(context, &facts)).await;
     if wipes_control_plane {
-        readings.endpoints = Ok(Box::pin(endpoints(context, &facts)).await);
+        readings.endpoints = Ok(Box::pin(read_endpoints(context, &facts)).await);
     }
     let findings = preflight::findings(&facts, &readings);
     preflight::hold(operation_facts, &findings, &context.settings)
@@ -118,7 +119,7 @@ fn with_other_machines<'a>(
 
 /// Reads which control plane endpoint each machine uses, by machine name. If the cluster's secrets
 /// cannot be read, the map is empty, and the operation waits until the machines can be read.
-async fn endpoints(context: &Context, facts: &Facts<'_>) -> BTreeMap<String, RunningEndpoint> {
+async fn read_endpoints(context: &Context, facts: &Facts<'_>) -> BTreeMap<String, RunningEndpoint> {
     let machines = &context.services.machines;
     match machines.visited(&facts.cluster.name_any()).await {
         Ok(cluster) => machines.endpoints(&cluster, &facts.endpoint_users()).await,
@@ -128,7 +129,7 @@ async fn endpoints(context: &Context, facts: &Facts<'_>) -> BTreeMap<String, Run
 
 /// Reads whether the next boot is at risk for each machine that the operation reboots. The results
 /// are keyed by machine name.
-async fn next_boots(
+async fn read_next_boots(
     context: &Context,
     facts: &Facts<'_>,
 ) -> Reading<BTreeMap<String, Reading<NextBoot>>> {

@@ -1,5 +1,6 @@
-//! Records the wipes and shutdowns that Flux or Argo CD has created. These tools create a deleted
-//! object again, and the record lets admission recognize the repeat [git-repeats-nothing].
+//! Records in a Lease which wipes and shutdowns Flux or Argo CD has created. These tools create a
+//! deleted TalosOperation again. With the Lease, admission recognizes such an object as a repeat
+//! [git-repeats-nothing].
 
 use crate::kit::{Manager, Store};
 use ichor_core::git::repeats::{LEASE, needs_record, record};
@@ -11,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Mutex, Notify};
 
-/// Time between two attempts to write the record.
+/// Time between two attempts to write the Lease.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Writes the Lease that records the operations from Flux and Argo CD.
@@ -39,7 +40,7 @@ impl Repeats {
                 }
             },
         );
-        let work = Arc::clone(&repeats).follow(manager.store(), changed);
+        let work = Arc::clone(&repeats).record_on_change(manager.store(), changed);
         let stop = manager.stop();
         manager.spawn("record of requests", async move {
             stop.run_until_cancelled(work).await;
@@ -70,7 +71,7 @@ impl Repeats {
     }
 
     /// Records all cached operations whenever `changed` is notified. A failed write is retried.
-    async fn follow(self: Arc<Self>, store: Store<TalosOperation>, changed: Arc<Notify>) {
+    async fn record_on_change(self: Arc<Self>, store: Store<TalosOperation>, changed: Arc<Notify>) {
         loop {
             changed.notified().await;
             let stored = store.all();

@@ -30,9 +30,10 @@ use kube::ResourceExt as _;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
-/// How long a machine's call waits for the steps of the other machines in its batch. Without this
-/// limit, one step that hangs would make the reading behind the call too old to act on.
-const PATIENCE: Duration = Duration::from_secs(2);
+/// How long a step that is ready to send its call waits for the other steps of the batch. A call is
+/// only sent if its machine was read a few seconds ago. Without this limit, one step that hangs
+/// would make all those readings too old.
+const SLOW_STEP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Reads the machines, decides their next steps, and carries out those steps. Returns the report
 /// for the operation's status.
@@ -52,20 +53,20 @@ pub async fn step(context: &Context, facts: &mut OperationFacts) -> anyhow::Resu
             begun
         }
         Turn::Start(tasks) if installs_cilium(facts) => tasks,
-        Turn::Start(tasks) => match Box::pin(before_batch(context, facts, &tasks)).await? {
+        Turn::Start(tasks) => match Box::pin(check_before_batch(context, facts, &tasks)).await? {
             Some(report) => return Ok(report),
             None => tasks,
         },
     };
-    if let Some(wait) = change_beside(context, facts, &tasks).await? {
+    if let Some(wait) = wait_for_other_control_plane(context, facts, &tasks).await? {
         return Ok(halted(facts, Halt::Wait(wait), settings));
     }
-    let lock = match lock(context, &facts.operation, &tasks).await {
+    let lock = match acquire_lock(context, &facts.operation, &tasks).await {
         Ok(lock) => Ok(lock),
         Err(error) => Err(error.into_halt()?),
     };
     taints::await_first_attempt(&context.services, facts, &tasks).await;
-    let progress = steps(context, &facts.operation, tasks, &lock).await?;
+    let progress = run_steps(context, &facts.operation, tasks, &lock).await?;
     facts.now = clock::now();
     let plan = match conclude(facts, progress, settings) {
         Plan::Report(report) => return Ok(*report),
@@ -80,16 +81,17 @@ pub async fn step(context: &Context, facts: &mut OperationFacts) -> anyhow::Resu
         (name, answer)
     };
     let send_all = |orders: Vec<_>| join_all(orders.into_iter().map(send_one));
+    // Write the planned calls to the operation's status first, and only then send them.
     let record = plan.status().clone();
-    let prove = |written: &_| plan.recorded(written);
-    Box::pin(request(context, facts, record, prove, send_all)).await
+    let into_orders = |written: &_| plan.recorded(written);
+    Box::pin(request(context, facts, record, into_orders, send_all)).await
 }
 
 /// Runs the checks before a batch in order: the gates, the storage, the preflight and the snapshot.
 /// Returns the report of the first check that stops the batch, or `None` if the tasks may start.
 ///
 /// After the last batch, `tasks` is empty, and the rollout waits only for storage.
-async fn before_batch(
+async fn check_before_batch(
     context: &Context,
     facts: &OperationFacts,
     tasks: &[Task],
@@ -104,7 +106,7 @@ async fn before_batch(
     }
     if !tasks.is_empty()
         && Kind::of(&facts.operation.spec).start != Start::AtOnce
-        && let Some(wait) = gate(context, facts, tasks).await
+        && let Some(wait) = rollout_wait(context, facts, tasks).await
     {
         return Ok(Some(halted(facts, Halt::Wait(wait), &context.settings)));
     }
@@ -119,12 +121,12 @@ async fn before_batch(
     if let Some(report) = preflight().await {
         return Ok(Some(report));
     }
-    super::backup::snapshot_first(context, facts).await
+    super::backup::await_snapshot(context, facts).await
 }
 
 /// Returns what a rollout must wait for before it starts these tasks: a maintenance window, a
 /// health check, an API server, or an older rollout.
-async fn gate(context: &Context, facts: &OperationFacts, tasks: &[Task]) -> Option<Wait> {
+async fn rollout_wait(context: &Context, facts: &OperationFacts, tasks: &[Task]) -> Option<Wait> {
     let runner = context.runner(&facts.operation);
     runner.gate_for(facts, tasks).await.or_else(|| {
         let operations = context.store.all();
@@ -138,7 +140,7 @@ async fn gate(context: &Context, facts: &OperationFacts, tasks: &[Task]) -> Opti
 
 /// Returns a wait if these tasks would disrupt a control plane while another control plane must
 /// still prove healthy with a configuration change [one-control-plane-at-a-time].
-async fn change_beside(
+async fn wait_for_other_control_plane(
     context: &Context,
     facts: &OperationFacts,
     tasks: &[Task],
@@ -174,11 +176,11 @@ fn installs_cilium(facts: &OperationFacts) -> bool {
 
 /// The result of acquiring the disruption lock: the lock, `None` if no task requires it, or the
 /// reason why the tasks that require it cannot run.
-type Acquired = Result<Option<Fence>, Halt>;
+type LockResult = Result<Option<Fence>, Halt>;
 
 /// Acquires the disruption lock if a task requires it. An operation on a single machine first takes
 /// over the lock from a deleted reboot of that machine.
-async fn lock(
+async fn acquire_lock(
     context: &Context,
     operation: &TalosOperation,
     tasks: &[Task],
@@ -205,13 +207,13 @@ async fn lock(
 }
 
 /// Runs the steps of all tasks concurrently. Once a step is ready to send a call, the other steps
-/// have [`PATIENCE`] to finish. A step that takes longer is dropped, and runs again in a later
+/// have [`SLOW_STEP_TIMEOUT`] to finish. A step that takes longer is dropped, and runs again in a later
 /// reconcile.
-async fn steps(
+async fn run_steps(
     context: &Context,
     operation: &TalosOperation,
     tasks: Vec<Task>,
-    lock: &Acquired,
+    lock: &LockResult,
 ) -> anyhow::Result<Vec<Progress<Fresh>>> {
     let step = |mut task: Task| async move {
         let lock = match lock {
@@ -237,7 +239,7 @@ async fn steps(
             return Ok(finished);
         };
         if matches!(progress.state, State::Requests(..)) {
-            deadline.get_or_insert_with(|| Instant::now() + PATIENCE);
+            deadline.get_or_insert_with(|| Instant::now() + SLOW_STEP_TIMEOUT);
         }
         finished.push(progress);
     }
@@ -245,7 +247,7 @@ async fn steps(
 
 /// Cleans up after a deleted operation. Removes the condition `Removal` from its machines, and
 /// uncordons each Node whose machine is not being stopped or used by another operation.
-pub async fn forget(context: &Context, operation: &TalosOperation) {
+pub async fn clean_up_deleted(context: &Context, operation: &TalosOperation) {
     for name in worked_on(operation).unwrap_or_default() {
         // This cleanup is never retried. If the API server fails, use the cached machine, because
         // acting on an older version is better than leaving the Node cordoned.

@@ -28,8 +28,8 @@ pub async fn await_storage(
     match &status.storage_baseline {
         Some(baseline) => {
             if is_enabled {
-                let found = runner.storage_problems(storage::returned_at(&status)).await;
-                if let Some(wait) = storage::worse(baseline, found, &accepted(facts)) {
+                let problems_now = runner.storage_problems(storage::returned_at(&status)).await;
+                if let Some(wait) = storage::worse(baseline, problems_now, &accepted(facts)) {
                     return Some(report_wait(wait));
                 }
             }

@@ -114,7 +114,7 @@ impl PatchReconciler {
         let mut copy = patch.clone();
         let read = read_secret(&self.secrets, &mut copy).await?;
         let version = read.map(|()| secret_version(&copy).map(str::to_owned));
-        self.services.commits.note_text(&copy);
+        self.services.commits.note_secret_text(&copy);
         patch.spec = copy.spec;
         Ok(version.map_err(|error| error.to_string()))
     }

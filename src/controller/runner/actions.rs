@@ -15,8 +15,9 @@ use ichor_crds::conditions::reclaim::{KUBERNETES_UNAVAILABLE, NOT_READY};
 use serde_json::Value;
 
 impl Runner<'_> {
-    /// Carries out an action. An action has either the step's finished progress, or a callback
-    /// `then` that turns the result of the action into progress.
+    /// Carries out an action, and returns the progress of the step. Some actions already contain
+    /// that progress. The others have a callback `then`, which builds the progress from the result
+    /// of the action.
     pub(super) async fn carry_out(
         &self,
         task: &mut Task,
@@ -116,7 +117,7 @@ impl Runner<'_> {
             }
             Action::RequestSnapshots { backups, progress } => {
                 for backup in &backups {
-                    let requested = self.services.snapshots.request(backup, true).await;
+                    let requested = self.services.snapshots.set_requested(backup, true).await;
                     requested.map_err(StepError::retry)?;
                 }
                 *progress
@@ -135,10 +136,9 @@ impl Runner<'_> {
             FactoryError::Refused { .. } => Halt::Fail(error.to_string()),
         };
         let allow_local = self.services.allow_local_addresses;
-        let checks = pull
-            .checked
-            .iter()
-            .map(|schematic| Factory::look_ahead(schematic, &pull.version, allow_local));
+        let checks = pull.checked.iter().map(|schematic| {
+            Factory::check_schematic_if_reachable(schematic, &pull.version, allow_local)
+        });
         try_join_all(checks).await.map_err(halt)?;
         if let Some(registration) = &pull.registration {
             let prepared = Factory::prepare(registration, &pull.version, allow_local).await;
@@ -193,9 +193,9 @@ async fn await_pull(
     attempt: impl Future<Output = Result<(), Halt>>,
 ) -> Progress<Fresh> {
     let result = match pull::limit(task) {
-        Some((limit, too_late)) => tokio::time::timeout(limit, attempt)
+        Some((limit, timeout_error)) => tokio::time::timeout(limit, attempt)
             .await
-            .unwrap_or(Err(too_late)),
+            .unwrap_or(Err(timeout_error)),
         None => attempt.await,
     };
     continue_step(task, then, result)

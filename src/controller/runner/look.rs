@@ -69,16 +69,16 @@ impl Runner<'_> {
             Ok(address) => self.presence_at(cluster, machine, address).await,
             Err(_) => Presence::Unclear,
         };
-        let silent_for = self.silence(machine, seen.is_silent());
+        let silent_for = self.track_silence(machine, seen.is_silent());
         (seen, silent_for)
     }
 
     /// Records whether a machine is silent now. Returns for how long it has been silent, or zero if
     /// it responds.
-    pub fn silence(&self, machine: &TalosMachine, is_silent: bool) -> Duration {
+    pub fn track_silence(&self, machine: &TalosMachine, is_silent: bool) -> Duration {
         let key = self.silence_key(&machine.name_any());
-        // `age` restarts whenever its argument changes. The timestamp is only a marker for
-        // "silent".
+        // `age` measures for how long it has been called with the same marker. The value of the
+        // timestamp does not matter: it only makes "silent" differ from "responding".
         let marker = is_silent.then_some(Timestamp::UNIX_EPOCH);
         let silent_for = self.services.silences.age(&key, marker);
         if is_silent {
@@ -91,15 +91,15 @@ impl Runner<'_> {
     /// Looks for a machine in maintenance mode at the other addresses in its spec, and returns the
     /// first address where it is found. A wipe removes a static address, so the machine may return
     /// at the address that it had before its first configuration [follow-moved-machines].
-    pub async fn moved(&self, machine: &TalosMachine) -> Option<NodeAddress> {
+    pub async fn find_at_other_address(&self, machine: &TalosMachine) -> Option<NodeAddress> {
         let machines = &self.services.machines;
         let recognise = &|seen: &_| recognise(machine, seen);
-        let look = |address: NodeAddress| async move {
+        let probe = |address: NodeAddress| async move {
             let seen = Box::pin(machines.maintenance(address.ip(), None, recognise)).await;
             matches!(seen, Presence::Maintenance { .. }).then_some(address)
         };
-        let looks = other_addresses(machine).into_iter().map(look);
-        join_all(looks).await.into_iter().flatten().next()
+        let probes = other_addresses(machine).into_iter().map(probe);
+        join_all(probes).await.into_iter().flatten().next()
     }
 
     /// Returns what responds at `address`, which is one of the addresses where the machine may be.

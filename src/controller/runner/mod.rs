@@ -1,8 +1,9 @@
-//! Runs one step of a task: serves the step's reads, and carries out its action.
+//! Runs one step of a task, which is the work of an operation on one machine. The runner serves the
+//! step's reads, and carries out its action.
 //!
 //! The steps are in `ichor_core::operations::steps`, and the runner knows none of them. The caller
-//! stores the progress of the task. If a step orders a call to a machine, the caller first stores
-//! the record of the call, and then uses [`send()`].
+//! stores the progress of the task. If a step orders a call to a machine, the caller first records
+//! the call in the operation's status, and then uses [`send()`].
 
 mod actions;
 mod look;
@@ -70,13 +71,13 @@ impl<'a> Runner<'a> {
 
     /// Returns the closed maintenance window or the failed health check that keeps a rollout from
     /// starting its next machines.
-    async fn gate(&self, facts: &OperationFacts) -> Option<Wait> {
+    async fn window_or_health_wait(&self, facts: &OperationFacts) -> Option<Wait> {
         let cluster = facts.cluster.as_ref()?;
         let failed_checks = &self.services.failed_checks;
         let windows = window::binding(cluster, &facts.operation.spec);
-        let closed = || window::closed(windows, clock::now());
-        if closed().is_some() || cluster.spec.health_checks.is_empty() {
-            return closed();
+        let closed_window = || window::closed(windows, clock::now());
+        if closed_window().is_some() || cluster.spec.health_checks.is_empty() {
+            return closed_window();
         }
         let uid = cluster.uid().unwrap_or_default();
         let generation = cluster.metadata.generation;
@@ -89,7 +90,7 @@ impl<'a> Runner<'a> {
         let Some(wait) = Box::pin(self.services.machines.failed_check(cluster)).await else {
             failed_checks.forget(&uid);
             // The window may have closed while the health checks ran.
-            return closed();
+            return closed_window();
         };
         failed_checks.set(uid, (clock::monotonic(), generation, wait.clone()));
         Some(wait)
@@ -98,7 +99,7 @@ impl<'a> Runner<'a> {
     /// Returns what an operation must wait for before it starts these tasks: a maintenance window,
     /// a health check, or an API server that is down [ask-the-api-server].
     pub async fn gate_for(&self, facts: &OperationFacts, tasks: &[Task]) -> Option<Wait> {
-        if let Some(wait) = self.gate(facts).await {
+        if let Some(wait) = self.window_or_health_wait(facts).await {
             return Some(wait);
         }
         // Checking one task is enough. The result is the same for all workers, and a control plane
@@ -112,7 +113,9 @@ impl<'a> Runner<'a> {
         let machines = &self.services.machines;
         // If the secrets cannot be read, do not wait here. The task's first step reports the error.
         let cluster = machines.visited(self.cluster).await.ok()?;
-        let problem = machines.outage_beside(&cluster, &task.machine).await?;
+        let problem = machines
+            .outage_before_disruption(&cluster, &task.machine)
+            .await?;
         let text = format!(
             "{problem}. No healthy machine is changed until it works, except by a reboot with --no-drain"
         );

@@ -101,7 +101,7 @@ impl Runner<'_> {
         };
         uncordon
             .await
-            .unwrap_or_else(|refused| change_after(&refused))
+            .unwrap_or_else(|refused| change_from_refusal(&refused))
     }
 
     /// Uncordons the Node of a machine if no other Node can run Pods. Returns whether the Node was
@@ -138,7 +138,7 @@ impl Runner<'_> {
         };
         delete
             .await
-            .unwrap_or_else(|refused| change_after(&refused))
+            .unwrap_or_else(|refused| change_from_refusal(&refused))
     }
 
     /// Deletes a TalosMachine. It counts as deleted if it is already gone (404), or if another
@@ -177,7 +177,7 @@ impl Runner<'_> {
 }
 
 /// Returns the outcome of a refused change of a Node. A Node that does not exist needs no change.
-fn change_after(refused: &AccessRefused) -> Change {
+fn change_from_refusal(refused: &AccessRefused) -> Change {
     match refused {
         AccessRefused::NoNode { .. } => Change::Done,
         AccessRefused::NotOwn { .. } => Change::Left(refused.to_string()),

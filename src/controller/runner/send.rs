@@ -1,5 +1,6 @@
-//! Sends the recorded call of a task to its machine. An installation is also recorded in the status
-//! of the TalosMachine, where later operations find it.
+//! Sends a call to a machine, after the caller has recorded it in the operation's status. An
+//! installation is also recorded in `status.installation` of the TalosMachine, where later
+//! operations find it.
 
 use crate::access::Fresh;
 use crate::controller::services::Services;
@@ -50,8 +51,8 @@ pub async fn send(
         _ => return answer,
     }
     // Remove the record if the installer has certainly not run [keep-uncertain-records].
-    let is_kept = record.failed.is_some() || !matches!(answer, Answer::NotCarriedOut { .. });
-    let final_record = is_kept.then_some(&*record);
+    let may_have_run = record.failed.is_some() || !matches!(answer, Answer::NotCarriedOut { .. });
+    let final_record = may_have_run.then_some(&*record);
     // If this write fails, the first record stays. Later operations then assume that the
     // installation may have finished.
     Box::pin(write_installation(services, machine, final_record)).await;

@@ -20,15 +20,15 @@ impl Runner<'_> {
         task.entry.volumes.as_ref()?;
         let machines = &self.services.machines;
         let name = node_of(&task.machine)?;
-        let left =
+        let instructions =
             format!("Before it joins again, delete its replicas and the node {name} in Longhorn");
         if volumes::evacuation(&task.entry).is_some() {
             let why = Box::pin(self.delete_longhorn_node(&name)).await.err()?;
-            return Some(format!("{left}, which Ichor could not ({why})"));
+            return Some(format!("{instructions}, which Ichor could not ({why})"));
         }
         let node = async {
             machines
-                .as_leader(self.cluster)
+                .administrator_without_lock(self.cluster)
                 .await?
                 .longhorn_node(&name)
                 .await
@@ -36,12 +36,12 @@ impl Runner<'_> {
         match Box::pin(node).await {
             Ok(Some(_)) => {}
             Ok(None) => return None,
-            Err(_) => return Some(format!("If the cluster has Longhorn: {left}")),
+            Err(_) => return Some(format!("If the cluster has Longhorn: {instructions}")),
         }
         let wipe = Wipe::of(&name, Fate::Abrupt);
         let impact = Box::pin(machines.impact(self.cluster, &wipe)).await;
         if impact.is_none_or(|impact| impact.has_replicas) {
-            return Some(left);
+            return Some(instructions);
         }
         Some(format!(
             "If Longhorn had a disk on EPHEMERAL, delete its node {name} before the machine joins again. Otherwise, that disk stays unready"
@@ -51,7 +51,11 @@ impl Runner<'_> {
     /// Deletes a Longhorn node. The deletion is retried, because Longhorn refuses it until it has
     /// noticed that the Kubernetes Node is gone.
     async fn delete_longhorn_node(&self, name: &str) -> Result<(), AccessRefused> {
-        let access = self.services.machines.as_leader(self.cluster).await?;
+        let access = self
+            .services
+            .machines
+            .administrator_without_lock(self.cluster)
+            .await?;
         let Some(node) = access.longhorn_node(name).await? else {
             return Ok(());
         };
@@ -66,11 +70,18 @@ impl Runner<'_> {
 
     /// Stops Longhorn from moving replicas off a machine whose operation was deleted.
     pub async fn end_evacuation(&self, machine: &TalosMachine, entry: &MachineOperationStatus) {
-        let Some((check, name)) = volumes::evacuation(entry).zip(node_of(machine)) else {
+        let Some(check) = volumes::evacuation(entry) else {
+            return;
+        };
+        let Some(name) = node_of(machine) else {
             return;
         };
         let ended = async {
-            let access = self.services.machines.as_leader(self.cluster).await?;
+            let access = self
+                .services
+                .machines
+                .administrator_without_lock(self.cluster)
+                .await?;
             match access.longhorn_node(&name).await? {
                 Some(node) => {
                     access

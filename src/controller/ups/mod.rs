@@ -59,7 +59,7 @@ pub fn add(args: &Args, metrics: &Metrics, manager: &mut Manager, services: &Arc
         operations: manager.store(),
         new_operations: manager.api(),
         events: manager.events.clone(),
-        answers: Memory::default(),
+        last_responses: Memory::default(),
         services: Arc::clone(services),
     };
     manager.add(Arc::new(reconciler), WORKERS);
@@ -72,7 +72,7 @@ struct UpsReconciler {
     new_operations: Api<TalosOperation>,
     events: Events,
     /// The address of the UPS that responded last and the time of its response, by cluster name.
-    answers: Memory<(UpsAddress, Instant)>,
+    last_responses: Memory<(UpsAddress, Instant)>,
     services: Arc<Services>,
 }
 
@@ -85,8 +85,10 @@ impl Reconciler for UpsReconciler {
             self.forget(name);
             return Ok(Next::OnEvent);
         };
+        // `Ok(None)` means that the cluster has no `spec.powerCut`, and `Err` that the field is
+        // invalid.
         let status = match cluster.spec.power_cut.as_ref().map(Policy::of).transpose() {
-            Ok(Some(policy)) => self.follow(&cluster, &policy).await,
+            Ok(Some(policy)) => self.poll_and_decide(&cluster, &policy).await,
             Ok(None) if cluster.status.as_ref().and_then(mains_power).is_none() => {
                 self.forget(name);
                 return Ok(Next::OnEvent);
@@ -111,9 +113,9 @@ impl Reconciler for UpsReconciler {
 
 impl UpsReconciler {
     /// Reads the UPS, and creates the shutdown if it is due. Returns the new status of the cluster.
-    async fn follow(&self, cluster: &TalosCluster, policy: &Policy) -> TalosClusterStatus {
+    async fn poll_and_decide(&self, cluster: &TalosCluster, policy: &Policy) -> TalosClusterStatus {
         let name = cluster.name_any();
-        let mut watch = self.read(cluster, &policy.ups).await;
+        let mut watch = self.read_ups(cluster, &policy.ups).await;
         let stored = self.operations.all();
         let operations = stored
             .iter()
@@ -128,7 +130,7 @@ impl UpsReconciler {
         };
         let mut refusal = None;
         if let Some(shutdown) = power_policy::decide(&facts, &mut watch) {
-            refusal = self.create(&shutdown).await.err();
+            refusal = self.create_shutdown(&shutdown).await.err();
             let operation = shutdown.name_any();
             tracing::warn!(
                 cluster = name,
@@ -147,9 +149,9 @@ impl UpsReconciler {
 
     /// Reads the UPS, and shares the result with the reconciler of operations. If the address of
     /// the UPS has changed, the readings from the old address are discarded.
-    async fn read(&self, cluster: &TalosCluster, address: &UpsAddress) -> Watch {
+    async fn read_ups(&self, cluster: &TalosCluster, address: &UpsAddress) -> Watch {
         let name = &cluster.name_any();
-        let last = self.answers.get(name);
+        let last = self.last_responses.get(name);
         let answered_at = last.filter(|(ups, _)| ups == address).map(|(_, at)| at);
         let known = answered_at.and_then(|_| self.services.power.get(name));
         let mut watch = known.unwrap_or_else(|| Watch::new(cluster));
@@ -157,7 +159,8 @@ impl UpsReconciler {
         let now = clock::monotonic();
         match result {
             Ok(reading) => {
-                self.answers.set(name.to_owned(), (address.clone(), now));
+                self.last_responses
+                    .set(name.to_owned(), (address.clone(), now));
                 watch.answered(reading, now);
             }
             Err(error) => watch.failed(error, answered_at.map_or(Duration::ZERO, |at| now - at)),
@@ -168,7 +171,7 @@ impl UpsReconciler {
 
     /// Creates the shutdown operation. An error gives the reason for the status. After a timeout,
     /// the operation may exist all the same.
-    async fn create(&self, shutdown: &TalosOperation) -> Result<(), String> {
+    async fn create_shutdown(&self, shutdown: &TalosOperation) -> Result<(), String> {
         let params = PostParams::default();
         match timeout(
             REQUEST_TIMEOUT,
@@ -187,7 +190,7 @@ impl UpsReconciler {
     }
 
     fn forget(&self, cluster: &str) {
-        self.answers.forget(cluster);
+        self.last_responses.forget(cluster);
         self.services.power.forget(cluster);
     }
 }

@@ -142,7 +142,7 @@ async fn first_look(
     Ok(FirstLook {
         name: machine.name_any(),
         result,
-        silent_for: runner.silence(machine, hangs),
+        silent_for: runner.track_silence(machine, hangs),
     })
 }
 
@@ -189,10 +189,11 @@ async fn problem(
     cluster: &Managed,
     machine: &TalosMachine,
 ) -> Option<(String, String)> {
-    let check = context
-        .services
-        .machines
-        .problem_at(cluster, machine, address(machine).ok()?);
+    let check =
+        context
+            .services
+            .machines
+            .health_problem_at(cluster, machine, address(machine).ok()?);
     let problem = timeout(HEALTH, Box::pin(check)).await;
     let problem = problem.unwrap_or_else(|_| Some("it responds too slowly".to_owned()));
     Some((machine.name_any(), problem?))

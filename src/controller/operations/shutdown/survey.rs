@@ -1,5 +1,6 @@
-//! Reads the machines for one round of a cluster shutdown that has a deadline
-//! [shutdown-fits-a-battery].
+//! Reads the machines for a cluster shutdown that has a deadline, such as a shutdown on battery
+//! [shutdown-fits-a-battery]. Each reconcile of the shutdown is called a round. The workers are
+//! shut down first, and the last stage stops the control planes.
 
 use super::gather::is_first_try;
 use crate::access::{Fresh, Managed, ReadError};
@@ -26,7 +27,7 @@ pub async fn survey(
     deadline: Deadline,
 ) -> anyhow::Result<Survey<Fresh>> {
     let name = facts.operation.spec.cluster_ref.name.clone();
-    let lock = lock(context, facts, deadline).await;
+    let lock = acquire_lock(context, facts, deadline).await;
     let cluster = context.services.machines.managed(&name).await;
     let need = |facts: &OperationFacts| {
         let watch = context.services.power.get(&name).unwrap_or_default();
@@ -61,9 +62,9 @@ pub async fn survey(
         .filter(|machine| machine.is_approved());
     let looks = approved.map(|machine| {
         let patience = round.patience(facts, machine);
-        look(context, facts, &cluster, machine, fence.as_ref(), patience)
+        read_machine(context, facts, &cluster, machine, fence.as_ref(), patience)
     });
-    let (looks, nodes) = tokio::join!(join_all(looks), nodes(context, facts, &cluster));
+    let (looks, nodes) = tokio::join!(join_all(looks), list_node_names(context, facts, &cluster));
     facts.now = clock::now();
     Ok(Survey {
         round,
@@ -78,13 +79,13 @@ pub async fn survey(
 ///
 /// A new leader makes one attempt even in the last stage. It has to take over the lock from the
 /// previous leader in order to release it later.
-async fn lock(
+async fn acquire_lock(
     context: &Context,
     facts: &OperationFacts,
     deadline: Deadline,
 ) -> Result<Option<Fence>, ReadFailure> {
-    let is_first = is_first_try(context, &facts.operation);
-    if deadline.is_last_stage_due(facts.now) && !is_first {
+    let is_first_attempt = is_first_try(context, &facts.operation);
+    if deadline.is_last_stage_due(facts.now) && !is_first_attempt {
         return Ok(None);
     }
     let lock = context.runner(&facts.operation).lock().await;
@@ -93,7 +94,7 @@ async fn lock(
 
 /// Reads one machine within the time limit of `patience`. If `patience` allows it, a failed read is
 /// retried during the first half of that time.
-async fn look(
+async fn read_machine(
     context: &Context,
     facts: &OperationFacts,
     cluster: &Managed,
@@ -103,11 +104,11 @@ async fn look(
 ) -> Look<Fresh> {
     let runner = context.runner(&facts.operation);
     let not_ready = |text| ReadFailure::new(Cause::NotReady, text);
-    let last_try = clock::monotonic() + patience.limit / 2;
+    let retry_until = clock::monotonic() + patience.limit / 2;
     let reading = async {
         loop {
             let seen = Box::pin(runner.read(cluster, machine, fence)).await;
-            if seen.is_ok() || !patience.tries_again || clock::monotonic() >= last_try {
+            if seen.is_ok() || !patience.tries_again || clock::monotonic() >= retry_until {
                 return seen;
             }
             sleep(RETRY_INTERVAL).await;
@@ -127,14 +128,18 @@ async fn look(
     };
     Look {
         machine: machine.clone(),
-        silent_for: runner.silence(machine, result.is_err()),
+        silent_for: runner.track_silence(machine, result.is_err()),
         result,
     }
 }
 
 /// Lists the names of the Nodes in the first round. The list is empty in later rounds, and if the
 /// request fails.
-async fn nodes(context: &Context, facts: &OperationFacts, cluster: &Managed) -> Vec<String> {
+async fn list_node_names(
+    context: &Context,
+    facts: &OperationFacts,
+    cluster: &Managed,
+) -> Vec<String> {
     if !facts.status().machines.is_empty() {
         return Vec::new();
     }

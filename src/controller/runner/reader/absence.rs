@@ -12,10 +12,10 @@ use ichor_crds::{NodeAddress, TalosMachine};
 impl StepReader<'_> {
     /// Collects the signs that a machine is still alive: an address that responds, a ready Node,
     /// and the members of etcd.
-    pub(super) async fn signs_of(&self, machine: &TalosMachine) -> Result<Absence, StepError> {
+    pub(super) async fn signs_of_life(&self, machine: &TalosMachine) -> Result<Absence, StepError> {
         let cluster = &self.runner.managed().await?;
         let unavailable = |refused: AccessRefused| StepError::wait(NOT_READY, refused.to_string());
-        let mut known: Vec<NodeAddress> = addresses(machine).collect();
+        let mut known_addresses: Vec<NodeAddress> = addresses(machine).collect();
         let mut ready_node = None;
         if let Some((name, uuid)) = node_of(machine).zip(machine.spec.identity.system_uuid()) {
             let nodes = self
@@ -26,7 +26,7 @@ impl StepReader<'_> {
                 .map_err(unavailable)?;
             match nodes.own(&name, uuid).await {
                 Ok(node) => {
-                    known.extend(node.internal_ips());
+                    known_addresses.extend(node.internal_ips());
                     ready_node = node.is_ready().then_some(name);
                 }
                 // There is no Node, or it belongs to another machine. Neither is a sign of life.
@@ -34,19 +34,19 @@ impl StepReader<'_> {
                 Err(refused) => return Err(unavailable(refused)),
             }
         }
-        known.sort_unstable();
-        known.dedup();
-        let looks = known.into_iter().map(|address| async move {
+        known_addresses.sort_unstable();
+        known_addresses.dedup();
+        let probes = known_addresses.into_iter().map(|address| async move {
             let presence = self
                 .runner
                 .presence_at(cluster, machine, address.ip())
                 .await;
             // A machine in maintenance mode runs no Pods, so it does not count as alive.
-            let answers = matches!(presence, Presence::Running { .. } | Presence::Unclear);
-            answers.then(|| address.to_string())
+            let responds = matches!(presence, Presence::Running { .. } | Presence::Unclear);
+            responds.then(|| address.to_string())
         });
         Ok(Absence {
-            answers_at: join_all(looks).await.into_iter().flatten().next(),
+            answers_at: join_all(probes).await.into_iter().flatten().next(),
             ready_node,
             etcd: self.runner.etcd_without(cluster, machine).await?,
         })

@@ -103,7 +103,7 @@ impl StepReader<'_> {
 
 impl Visit<'_> {
     /// Runs a read under the deadline of the visit.
-    async fn read<T>(
+    async fn within_deadline<T>(
         &self,
         read: impl Future<Output = Result<T, ReadError>>,
     ) -> Result<T, StepError> {
@@ -122,7 +122,7 @@ impl Connection<Fresh> for Visit<'_> {
     }
 
     async fn problem(&self) -> Result<Option<String>, StepError> {
-        self.read(async {
+        self.within_deadline(async {
             Ok(self
                 .machines
                 .problem(&self.cluster, &self.stored, &self.machine)
@@ -140,49 +140,52 @@ impl Connection<Fresh> for Visit<'_> {
         let etcd = self
             .machines
             .etcd(&self.machine, Some(&self.cluster), None, true);
-        self.read(etcd).await.map(Some)
+        self.within_deadline(etcd).await.map(Some)
     }
 
     async fn etcd_databases(&self) -> Result<Members, StepError> {
-        self.read(async { Ok(self.machines.etcd_databases(&self.cluster).await) })
+        self.within_deadline(async { Ok(self.machines.etcd_databases(&self.cluster).await) })
             .await
     }
 
     async fn separate_partitions(&self) -> Result<Vec<String>, StepError> {
-        self.read(self.machine.separate_partitions()).await
+        self.within_deadline(self.machine.separate_partitions())
+            .await
     }
 
     async fn kept_mounts(&self) -> Result<Vec<String>, StepError> {
-        self.read(self.machine.kept_mounts()).await
+        self.within_deadline(self.machine.kept_mounts()).await
     }
 
     async fn image(&self) -> Result<BootImage, StepError> {
-        self.read(self.machine.image()).await
+        self.within_deadline(self.machine.image()).await
     }
 
     async fn kernel_command_line(&self) -> Result<String, StepError> {
-        self.read(self.machine.kernel_command_line()).await
+        self.within_deadline(self.machine.kernel_command_line())
+            .await
     }
 
     async fn install_settings(&self) -> Result<InstallSettings, StepError> {
-        self.read(self.machine.install_settings()).await
+        self.within_deadline(self.machine.install_settings()).await
     }
 
     async fn components(&self) -> Result<Components, StepError> {
-        self.read(self.machines.components(&self.cluster, &self.machine))
+        self.within_deadline(self.machines.components(&self.cluster, &self.machine))
             .await
     }
 
     async fn configuration(&self) -> Result<Option<Rendered>, StepError> {
-        self.read(self.machine.configuration_text()).await
+        self.within_deadline(self.machine.configuration_text())
+            .await
     }
 
     async fn manifests(&self) -> Result<Vec<Value>, StepError> {
-        self.read(self.machine.manifests()).await
+        self.within_deadline(self.machine.manifests()).await
     }
 
     async fn control_plane(&self) -> Result<ControlPlane, StepError> {
-        self.read(self.machine.control_plane()).await
+        self.within_deadline(self.machine.control_plane()).await
     }
 
     fn into_fresh(self: Box<Self>) -> Fresh {

@@ -30,8 +30,9 @@ use jiff::Timestamp;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
-/// Time limit for all reads of one visit to a machine. The limit of each single call is not enough,
-/// because a slow machine may respond to every call just in time.
+/// Time limit for connecting to a machine and for all reads on that connection together. The limit
+/// of each single call is not enough, because a slow machine may respond to every call just in
+/// time.
 const VISIT_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Serves the reads of one step.
@@ -41,7 +42,7 @@ pub(super) struct StepReader<'a> {
     pub lock: Option<&'a Fence>,
 }
 
-/// The time at which a visit must end.
+/// The time at which all reads of a machine must have ended.
 #[derive(Clone, Copy)]
 struct Deadline(Instant);
 
@@ -92,16 +93,16 @@ impl ClusterReader<Fresh> for StepReader<'_> {
             .await?;
         let is_silent =
             matches!(&contact, Contact::Failed(failure) if failure.cause == Cause::Unreachable);
-        self.runner.silence(&task.machine, is_silent);
+        self.runner.track_silence(&task.machine, is_silent);
         Ok(contact)
     }
 
     fn silent_for(&self, task: &Task) -> Duration {
-        self.runner.silence(&task.machine, true)
+        self.runner.track_silence(&task.machine, true)
     }
 
     async fn sighting(&self, task: &Task) -> Result<Sighting, StepError> {
-        let look = async {
+        let probe = async {
             let cluster = self.runner.managed().await?;
             let (presence, silent_for) = self.runner.presence(&cluster, &task.machine).await;
             Ok(Sighting {
@@ -109,16 +110,16 @@ impl ClusterReader<Fresh> for StepReader<'_> {
                 silent_for,
             })
         };
-        Deadline::after(VISIT_TIMEOUT).limit(look).await
+        Deadline::after(VISIT_TIMEOUT).limit(probe).await
     }
 
     async fn moved(&self, task: &Task) -> Option<NodeAddress> {
-        self.runner.moved(&task.machine).await
+        self.runner.find_at_other_address(&task.machine).await
     }
 
     async fn absence(&self, task: &Task) -> Result<Absence, StepError> {
         Deadline::after(VISIT_TIMEOUT)
-            .limit(self.signs_of(&task.machine))
+            .limit(self.signs_of_life(&task.machine))
             .await
     }
 

@@ -53,7 +53,7 @@ impl RestoreReader<Fresh> for StepReader<'_> {
         let cluster = self.runner.visited().await?;
         let machines = &self.runner.services.machines;
         Ok(machines
-            .refuses(&cluster, &task.machine, address(&task.machine)?)
+            .api_server_problem(&cluster, &task.machine, address(&task.machine)?)
             .await)
     }
 

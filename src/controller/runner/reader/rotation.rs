@@ -1,5 +1,7 @@
-//! Serves the reads of a CA rotation: reads the CAs from their Secrets, and connects to machines
-//! with the credentials of any pass.
+//! Serves the reads of a CA rotation: reads the CAs from their Secrets, and connects to machines.
+//!
+//! A rotation goes over the machines in several passes, and each pass changes which CAs a machine
+//! accepts or issues from. A step can ask for the credentials of any pass.
 
 use super::{Deadline, StepReader};
 use crate::access::keychain::{self, part};
@@ -157,7 +159,7 @@ impl Credentials<Fresh> for PassCredentials<'_> {
     async fn api_server_problem(&self, task: &Task) -> Result<Option<String>, StepError> {
         let machines = &self.keys.reader.runner.services.machines;
         Ok(machines
-            .refuses(&self.cluster, &task.machine, address(&task.machine)?)
+            .api_server_problem(&self.cluster, &task.machine, address(&task.machine)?)
             .await)
     }
 

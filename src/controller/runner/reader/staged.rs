@@ -11,7 +11,7 @@ impl StepReader<'_> {
     /// Renders the machine's configuration from the objects in the API server. Returns whether the
     /// result is the staged configuration, and the machine may reboot into it now.
     pub(super) async fn wants_staged(&self, stored: &TalosMachine) -> Result<bool, StepError> {
-        let Some(sources) = self.runner.sources.latest(stored).await? else {
+        let Some(sources) = self.runner.sources.read_live(stored).await? else {
             return Ok(false);
         };
         let cluster = self.runner.managed().await?;
@@ -19,7 +19,7 @@ impl StepReader<'_> {
         let Some((_, current)) = machine.current_configuration().await? else {
             return Ok(false);
         };
-        let update = sources.update(stored, &current).await;
+        let update = sources.render_update(stored, &current).await;
         Ok(update
             .is_ok_and(|(update, _)| is_wanted(sources.cluster(), stored, update.rendered.hash())))
     }
