@@ -24,15 +24,15 @@ use tower::{BoxError, ServiceBuilder, ServiceExt as _};
 
 /// Idle time after which the kernel sends a keepalive probe every second. The peer's kernel
 /// responds to the probes, no matter how busy the API server is.
-const IDLE: Duration = Duration::from_secs(2);
+const KEEPALIVE_IDLE: Duration = Duration::from_secs(2);
 /// Number of unanswered probes after which a connection is closed.
-const PROBES: u32 = 3;
+const KEEPALIVE_PROBES: u32 = 3;
 /// Time limits of the first attempts to connect, in milliseconds. They are short because a
 /// retransmitted SYN goes to the same dead API server, while a new connection may reach another
 /// server.
-const QUICK_ATTEMPTS: [u64; 7] = [250, 250, 250, 250, 500, 500, 1000];
+const QUICK_CONNECT_TIMEOUTS_MS: [u64; 7] = [250, 250, 250, 250, 500, 500, 1000];
 /// Time limit of the last attempt to connect. It is long enough for a slow network.
-const LAST_ATTEMPT: Duration = Duration::from_secs(5);
+const LAST_CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) type Service = BoxService<Request<Body>, Response<Box<DynBody>>, BoxError>;
 
@@ -54,8 +54,8 @@ impl Connections {
     pub(super) fn builder(self, config: Config) -> kube::Result<ClientBuilder<Service>> {
         match (self, &config.proxy_url) {
             (Self::Patient, _) | (_, Some(_)) => ClientBuilder::try_from(config),
-            (Self::Probed, None) => probed(config, usize::MAX),
-            (Self::Fresh, None) => probed(config, 0),
+            (Self::Probed, None) => probed_builder(config, usize::MAX),
+            (Self::Fresh, None) => probed_builder(config, 0),
         }
     }
 }
@@ -64,18 +64,18 @@ impl Connections {
 /// that is sent within that time extends the wait by up to five more seconds.
 pub fn probe<R>(connector: &mut HttpConnector<R>) {
     let interval = Duration::from_secs(1);
-    connector.set_keepalive(Some(IDLE));
+    connector.set_keepalive(Some(KEEPALIVE_IDLE));
     connector.set_keepalive_interval(Some(interval));
-    connector.set_keepalive_retries(Some(PROBES));
+    connector.set_keepalive_retries(Some(KEEPALIVE_PROBES));
     // The kernel sends no keepalive probes while data is unacknowledged. This timeout covers that
     // case.
     #[cfg(target_os = "linux")]
-    connector.set_tcp_user_timeout(Some(IDLE + interval * PROBES));
+    connector.set_tcp_user_timeout(Some(KEEPALIVE_IDLE + interval * KEEPALIVE_PROBES));
 }
 
 /// Returns a builder for a client with probed connections, of which at most `max_idle` stay open
 /// for reuse. kube has no socket options, so this rebuilds kube's layers around a custom connector.
-fn probed(config: Config, max_idle: usize) -> kube::Result<ClientBuilder<Service>> {
+fn probed_builder(config: Config, max_idle: usize) -> kube::Result<ClientBuilder<Service>> {
     let https = config.rustls_https_connector_with_connector(tower::service_fn(connect))?;
     let mut connector = TimeoutConnector::new(https);
     connector.set_connect_timeout(config.connect_timeout);
@@ -111,10 +111,10 @@ async fn connect(uri: Uri) -> Result<TokioIo<TcpStream>, BoxError> {
         probe(&mut connector);
         connector.oneshot(uri.clone())
     };
-    for millis in QUICK_ATTEMPTS {
+    for millis in QUICK_CONNECT_TIMEOUTS_MS {
         if let Ok(stream) = attempt(Duration::from_millis(millis)).await {
             return Ok(stream);
         }
     }
-    Ok(attempt(LAST_ATTEMPT).await?)
+    Ok(attempt(LAST_CONNECT_TIMEOUT).await?)
 }

@@ -13,13 +13,13 @@ use std::path::{Path, PathBuf};
 /// The remedy for a missing kubeconfig.
 pub(super) const CHOOSE: &str = "Choose a file with --kubeconfig FILE or in KUBECONFIG";
 /// The fields that are booleans. All other scalar values are strings.
-const FLAGS: [&str; 3] = [
+const BOOLEAN_FIELDS: [&str; 3] = [
     "insecure-skip-tls-verify",
     "disable-compression",
     "provideClusterInfo",
 ];
 /// The fields that are paths. A relative path starts at the folder of its kubeconfig.
-const PATHS: [&str; 4] = [
+const PATH_FIELDS: [&str; 4] = [
     "certificate-authority",
     "client-certificate",
     "client-key",
@@ -68,12 +68,12 @@ impl Kubeconfigs {
         let context = self
             .entry("context", name)
             .with_context(|| format!("has no context \"{name}\""))?;
-        let named = |kind| self.entry(kind, context[kind].as_str().unwrap_or_default());
-        let mut cluster = named("cluster").unwrap_or_default();
+        let entry_of_context = |kind| self.entry(kind, context[kind].as_str().unwrap_or_default());
+        let mut cluster = entry_of_context("cluster").unwrap_or_default();
         let server = cluster["server"]
             .as_str()
             .with_context(|| format!("has no cluster with a server for context \"{name}\""))?;
-        let mut user = named("user").unwrap_or_default();
+        let mut user = entry_of_context("user").unwrap_or_default();
         // Like kubectl, give a server without a scheme `https` only if there are TLS settings.
         if !server.contains("://") {
             let has = |entry: &Value, field: &str| {
@@ -172,10 +172,10 @@ fn normalize(field: &str, value: Value, folder: &Path) -> Value {
     let text = match value {
         // Extensions are passed to a credential plugin unchanged. Only incomplete ones are dropped.
         Value::Array(items) if field == "extensions" => {
-            let is_whole = |extension: &Value| {
+            let is_complete = |extension: &Value| {
                 extension["name"].is_string() && extension.get("extension").is_some()
             };
-            return items.into_iter().filter(is_whole).collect();
+            return items.into_iter().filter(is_complete).collect();
         }
         Value::Array(items) => {
             return items
@@ -194,13 +194,13 @@ fn normalize(field: &str, value: Value, folder: &Path) -> Value {
         Value::String(text) => text,
         other => other.to_string(),
     };
-    if FLAGS.contains(&field) {
+    if BOOLEAN_FIELDS.contains(&field) {
         match text.to_lowercase().as_str() {
             "true" | "yes" | "y" | "on" => true.into(),
             "false" | "no" | "n" | "off" => false.into(),
             _ => text.into(),
         }
-    } else if PATHS.contains(&field) || (field == "command" && text.contains('/')) {
+    } else if PATH_FIELDS.contains(&field) || (field == "command" && text.contains('/')) {
         folder.join(text).to_string_lossy().into()
     } else if field.ends_with("-data") || field == "token" {
         text.split_whitespace().collect::<String>().into()

@@ -24,7 +24,7 @@ use tower::BoxError;
 use tower::util::BoxService;
 
 /// A token file is read again after this time.
-const REREAD: SignedDuration = SignedDuration::from_mins(1);
+const TOKEN_FILE_MAX_AGE: SignedDuration = SignedDuration::from_mins(1);
 
 /// The start of the error message for an OIDC token that could not be renewed.
 pub(super) const NOT_RENEWED: &str = "the OIDC token of the kubeconfig could not be renewed";
@@ -201,7 +201,7 @@ impl Source {
                     .map_err(|cause| AuthError::ReadTokenFile(cause, path.clone()))?;
                 Ok(Credentials {
                     token: Some(token.trim().to_owned()),
-                    expiration_timestamp: Some(clock::now() + REREAD),
+                    expiration_timestamp: Some(clock::now() + TOKEN_FILE_MAX_AGE),
                     ..Credentials::default()
                 })
             }

@@ -19,7 +19,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 /// Time limit for the requests to the issuer.
-const TIMEOUT: Duration = Duration::from_secs(30);
+const ISSUER_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Returns a valid ID token and its expiry, and renews the token if necessary. Errors contain
 /// nothing that the issuer sent [never-show-secrets].
@@ -30,11 +30,11 @@ pub(super) fn token(settings: &Value) -> anyhow::Result<(String, Option<Timestam
     let origin = settings["origin-file"].as_str().map(Path::new);
     let stored = origin
         .and_then(|file| Kubeconfigs::read(&[file.to_owned()]).ok())
-        .and_then(|kubeconfigs| kubeconfigs.entry("user", text(settings, "origin-user")));
+        .and_then(|kubeconfigs| kubeconfigs.entry("user", string_field(settings, "origin-user")));
     let settings = stored
         .as_ref()
         .map_or(settings, |user| &user["auth-provider"]["config"]);
-    let old = text(settings, "id-token");
+    let old = string_field(settings, "id-token");
     if !old.is_empty() && expiry(old).is_none_or(|end| end > clock::now()) {
         return Ok((old.to_owned(), expiry(old)));
     }
@@ -42,14 +42,14 @@ pub(super) fn token(settings: &Value) -> anyhow::Result<(String, Option<Timestam
     let new = renewed["id_token"]
         .as_str()
         .context("the issuer sent no ID token")?;
-    let refresh = text(settings, "refresh-token");
+    let refresh = string_field(settings, "refresh-token");
     let rotated = renewed["refresh_token"]
         .as_str()
         .filter(|token| !token.is_empty() && *token != refresh);
     let replacements = [(old, new), (refresh, rotated.unwrap_or(refresh))];
     // A failed write matters only if the issuer has replaced the refresh token. Otherwise the
     // stored refresh token still works next time.
-    if let Some(Err(cause)) = origin.map(|file| store(file, &replacements)) {
+    if let Some(Err(cause)) = origin.map(|file| replace_in_file(file, &replacements)) {
         ensure!(
             rotated.is_none(),
             "its new refresh token cannot be stored: {cause}"
@@ -65,14 +65,14 @@ fn renew_blocking(settings: &Value) -> anyhow::Result<Value> {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()?;
-        runtime.block_on(async { tokio::time::timeout(TIMEOUT, renew(settings)).await })?
+        runtime.block_on(async { tokio::time::timeout(ISSUER_TIMEOUT, renew(settings)).await })?
     };
     let joined = std::thread::scope(|scope| scope.spawn(run).join());
     joined.map_err(|_| anyhow!("its thread ended"))?
 }
 
 /// Returns a string field, or an empty string if the field is missing.
-fn text<'a>(settings: &'a Value, field: &str) -> &'a str {
+fn string_field<'a>(settings: &'a Value, field: &str) -> &'a str {
     settings[field].as_str().unwrap_or_default()
 }
 
@@ -89,10 +89,10 @@ fn expiry(token: &str) -> Option<Timestamp> {
 /// Exchanges the refresh token for new tokens. The client secret is sent in a header first, and in
 /// the form if that fails, because issuers differ in which they accept (RFC 6749, 2.3.1).
 async fn renew(settings: &Value) -> anyhow::Result<Value> {
-    let issuer = text(settings, "idp-issuer-url");
-    let id = text(settings, "client-id");
-    let secret = text(settings, "client-secret");
-    let refresh = text(settings, "refresh-token");
+    let issuer = string_field(settings, "idp-issuer-url");
+    let id = string_field(settings, "client-id");
+    let secret = string_field(settings, "client-secret");
+    let refresh = string_field(settings, "refresh-token");
     ensure!(!refresh.is_empty(), "there is no refresh token");
     let discovery = format!(
         "{}/.well-known/openid-configuration",
@@ -103,7 +103,7 @@ async fn renew(settings: &Value) -> anyhow::Result<Value> {
         let mut form = form_urlencoded::Serializer::new(String::new());
         form.extend_pairs([("grant_type", "refresh_token"), ("refresh_token", refresh)]);
         form.extend_pairs(client.iter().filter(|(_, value)| !value.is_empty()));
-        let request = Request::post(text(&metadata, "token_endpoint"));
+        let request = Request::post(string_field(&metadata, "token_endpoint"));
         request
             .header(CONTENT_TYPE, "application/x-www-form-urlencoded")
             .body(form.finish().into_bytes())
@@ -159,7 +159,7 @@ async fn send(settings: &Value, mut request: Request<Vec<u8>>) -> anyhow::Result
 
 /// Replaces each old value in a kubeconfig with its new value. The file is edited as text, so that
 /// its comments are kept.
-fn store(path: &Path, replacements: &[(&str, &str)]) -> std::io::Result<()> {
+fn replace_in_file(path: &Path, replacements: &[(&str, &str)]) -> std::io::Result<()> {
     let is_delimiter = |character: char| character.is_whitespace() || "\"',}".contains(character);
     let mut text = String::new();
     for word in file::read(path)?.split_inclusive(is_delimiter) {

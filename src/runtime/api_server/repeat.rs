@@ -1,5 +1,8 @@
-//! Repeats a slow or failed read of the webhook on a new connection. Admission has only three
-//! seconds, which is less than it takes to notice a dead connection [notice-dead-api-servers].
+//! A Kubernetes client that repeats a slow or failed read on a new connection.
+//!
+//! The admission webhook reads objects from the API server, and has only three seconds for a
+//! request. If its connection leads to an API server that has just died, noticing that takes
+//! longer. A new connection may reach another API server in time [notice-dead-api-servers].
 
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
@@ -13,21 +16,21 @@ use tokio::time::{sleep, timeout};
 
 /// Time without a response after which a read is sent again. The earlier request keeps running, and
 /// the first usable response wins.
-const PATIENCE: Duration = Duration::from_millis(750);
+const REPEAT_AFTER: Duration = Duration::from_millis(750);
 /// Maximum number of repetitions of a read.
-const REPETITIONS: usize = 3;
+const REPETITIONS_MAX: usize = 3;
 /// Maximum number of reads that are repeated at the same time. Without this limit, an overloaded
 /// API server would get every request four times.
-const AT_ONCE: usize = 16;
+const CONCURRENT_REPEATS_MAX: usize = 16;
 
-/// Returns a client that sends each request with `usual`, and repeats it with `fresh`. Use it only
-/// for requests that change nothing.
+/// Returns a client that sends each request with `usual`, and repeats it with `fresh`, which must
+/// open a new connection for each request. Use the client only for requests that change nothing.
 pub fn repeating(usual: Client, fresh: Client) -> Client {
     let namespace = usual.default_namespace().to_owned();
     let reader = Arc::new(Reader {
         usual,
         fresh,
-        slots: Semaphore::new(AT_ONCE),
+        slots: Semaphore::new(CONCURRENT_REPEATS_MAX),
     });
     let service = tower::service_fn(move |request| Arc::clone(&reader).send(request));
     Client::new(service, namespace)
@@ -49,7 +52,7 @@ impl Reader {
         let mut slot = None;
         let mut repetitions = 0;
         loop {
-            let ended = timeout(PATIENCE, running.select_next_some()).await;
+            let ended = timeout(REPEAT_AFTER, running.select_next_some()).await;
             // `failure` is `None` if no request has ended in time.
             let failure = match ended {
                 // The API server is overloaded, or its cache is still starting. Wait before the
@@ -58,8 +61,8 @@ impl Reader {
                     if !running.is_empty() {
                         continue;
                     }
-                    if repetitions < REPETITIONS {
-                        sleep(PATIENCE).await;
+                    if repetitions < REPETITIONS_MAX {
+                        sleep(REPEAT_AFTER).await;
                     }
                     Some(Ok(response))
                 }
@@ -67,8 +70,10 @@ impl Reader {
                 Ok(failure) => Some(failure),
                 Err(_) => None,
             };
+            // A read takes one slot for all its repetitions. Without a free slot, it is not
+            // repeated.
             slot = slot.or_else(|| self.slots.try_acquire().ok());
-            if slot.is_some() && repetitions < REPETITIONS {
+            if slot.is_some() && repetitions < REPETITIONS_MAX {
                 repetitions += 1;
                 running.push(self.fresh.send(copy()));
             } else if let Some(failure) = failure

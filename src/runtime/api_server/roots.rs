@@ -36,7 +36,7 @@ impl Roots {
         let is_extended = !added.is_empty();
         all.append(&mut added);
         let extended = is_extended.then(|| Arc::new(all.clone()));
-        let mut state = self.state();
+        let mut state = self.lock();
         if state.all != all || state.extended != extended {
             *state = State { all, extended };
         }
@@ -45,10 +45,7 @@ impl Roots {
 
     /// Whether this CA certificate, in DER, is trusted.
     pub fn contains(&self, certificate: &[u8]) -> bool {
-        self.state()
-            .all
-            .iter()
-            .any(|trusted| trusted == certificate)
+        self.lock().all.iter().any(|trusted| trusted == certificate)
     }
 
     /// Returns a client that follows the trusted CAs. It calls `build` for a new inner client
@@ -63,7 +60,7 @@ impl Roots {
         let mut built_with = None;
         let mut client = build(config.clone())?;
         let mut current_client = move || {
-            let extended = roots.state().extended.clone();
+            let extended = roots.lock().extended.clone();
             if extended != built_with {
                 let mut config = config.clone();
                 if let Some(all) = &extended {
@@ -82,7 +79,7 @@ impl Roots {
         Ok(Client::new(service, namespace))
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, State> {
         // Nothing panics while the state is locked.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
