@@ -323,7 +323,7 @@ impl ClusterReconciler {
             let wait = self
                 .services
                 .commits
-                .wait(&facts.cluster.name_any(), read_at);
+                .remaining_wait(&facts.cluster.name_any(), read_at);
             if let Some(wait) = wait.filter(|_| outcome.start.is_some()) {
                 // The rest of the commit may have a schematic or an upgradeHold [whole-commits].
                 again = again.min(wait);
