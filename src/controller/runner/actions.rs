@@ -53,13 +53,11 @@ impl Runner<'_> {
                 } else {
                     None
                 };
-                then(
-                    task,
-                    NodeDeletion {
-                        change,
-                        left_in_longhorn,
-                    },
-                )
+                let deletion = NodeDeletion {
+                    change,
+                    left_in_longhorn,
+                };
+                then(task, deletion)
             }
             Action::DeleteMachine(then) => {
                 then(task, Box::pin(self.delete_machine(machine)).await?)
