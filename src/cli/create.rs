@@ -108,7 +108,7 @@ fn create(args: &CreateCli) -> anyhow::Result<Outcome> {
         let (client, namespace) = (args.kube.client().await?, args.kube.namespace());
         let mut interrupts = Interrupts::new()?;
         let sent = object::create(&client, &wanted, args.dry_run == DryRun::Server);
-        let answer = interrupts.answer(sent).await;
+        let answer = interrupts.await_response(sent).await;
         let (Err(ActionError::Unanswered), Some(stop)) = (&answer, interrupts.stop()) else {
             return report(args, &answer?);
         };

@@ -90,7 +90,7 @@ async fn defragment(args: &DefragmentArgs) -> Result<Outcome> {
     if let Some(repair) = Box::pin(Repair::of_cluster(&client, &cluster, dialer())).await? {
         return Box::pin(defragment_directly(args, repair, &cluster.name_any())).await;
     }
-    let plan = Plan::defragment(&cluster, args.now).unless(args.yes);
+    let plan = Plan::defragment(&cluster, args.now).without_questions_if(args.yes);
     Box::pin(start(&client, &plan, &args.start))
         .await
         .map_err(explain_full_etcd)

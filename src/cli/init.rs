@@ -191,8 +191,8 @@ pub async fn init(args: &InitArgs) -> anyhow::Result<Outcome> {
             screen.print(&[Line::step(Label::Done, text), Line::Plain(next)])?;
             return Ok(Outcome::Done);
         }
-        Err(InitError::Ask(text)) => (Label::Waiting, text, Outcome::Waiting),
-        Err(InitError::Late(text)) => {
+        Err(InitError::NeedsUser(text)) => (Label::Waiting, text, Outcome::Waiting),
+        Err(InitError::TimedOut(text)) => {
             let text = format!("--timeout has passed: {text}. To continue, run the command again");
             (Label::Wait, text, Outcome::Continues)
         }

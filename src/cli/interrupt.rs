@@ -109,7 +109,7 @@ impl Caller for Interrupts {
     }
 
     /// After the first signal, it still waits a few seconds. A second signal ends the wait.
-    async fn answer<T>(&mut self, request: impl Answer<T>) -> Result<T, ActionError> {
+    async fn await_response<T>(&mut self, request: impl Answer<T>) -> Result<T, ActionError> {
         let mut request = pin!(request);
         if self.stop.is_none() {
             tokio::select! {
@@ -163,10 +163,16 @@ mod tests {
     #[tokio::test]
     async fn a_response_is_used_after_one_signal_but_not_after_two() {
         let mut interrupts = Interrupts::new().expect("handlers");
-        assert_eq!(interrupts.answer(async { Ok(1) }).await.ok(), Some(1));
+        assert_eq!(
+            interrupts.await_response(async { Ok(1) }).await.ok(),
+            Some(1)
+        );
         interrupts.stop = Some(Stop::Terminated);
-        assert_eq!(interrupts.answer(async { Ok(2) }).await.ok(), Some(2));
+        assert_eq!(
+            interrupts.await_response(async { Ok(2) }).await.ok(),
+            Some(2)
+        );
         interrupts.stopped_twice = true;
-        assert_eq!(interrupts.answer(async { Ok(3) }).await.ok(), None);
+        assert_eq!(interrupts.await_response(async { Ok(3) }).await.ok(), None);
     }
 }

@@ -137,9 +137,9 @@ pub async fn run(command: &NodeCommand) -> anyhow::Result<Outcome> {
         }
         _ => request.build(namespace),
     };
-    let inventory = overview::of_machine(&client, &machine).await?;
+    let inventory = overview::inventory_for_machine(&client, &machine).await?;
     let plan = Plan::node(&machine, &inventory, &request, operation)
         .ok_or_else(|| anyhow::anyhow!("this operation does not act on one machine"))?
-        .unless(yes);
+        .without_questions_if(yes);
     Box::pin(start(&client, &plan, &args.start)).await
 }

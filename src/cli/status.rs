@@ -53,7 +53,7 @@ enum Format {
 pub async fn run(args: &StatusArgs) -> anyhow::Result<Outcome> {
     let client = args.kube.client().await?;
     check_cluster(&client, args.kube.namespace(), args.cluster.as_deref()).await?;
-    let inventory = overview::of_namespace(&client, args.kube.namespace()).await?;
+    let inventory = overview::inventory_for_namespace(&client, args.kube.namespace()).await?;
     let now = clock::now();
     let mut items = inventory.items(now);
     let mut clusters = inventory.clusters(now);

@@ -83,8 +83,8 @@ async fn run(args: &UiArgs) -> anyhow::Result<Outcome> {
     })?;
     let address = listener.local_addr()?;
     let stop = shutdown::requested()?;
-    if !ui::has_page() {
-        print_line(ui::NO_PAGE);
+    if !ui::has_web_ui() {
+        print_line(ui::NO_WEB_UI);
     }
     let login = if args.bearer_tokens {
         print_line(&format!("Serving https://{address}"));

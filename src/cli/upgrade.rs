@@ -3,7 +3,7 @@
 use crate::actions::api::cluster::{approved_machines, find_cluster};
 use crate::actions::operation::ClusterRequest;
 use crate::actions::operation::images::talos_versions;
-use crate::actions::view::plan::{Plan, obsolete, version};
+use crate::actions::view::plan::{Plan, obsolete_objects, parse_version};
 use crate::cli::operation::{EXIT_CODES, RolloutArgs, StartArgs, start};
 use crate::cli::outcome::Outcome;
 use crate::cli::output::{self, OutputFormat};
@@ -134,13 +134,13 @@ pub async fn run(command: &UpgradeCommand) -> anyhow::Result<Outcome> {
             ..ClusterRequest::default()
         },
         UpgradeCommand::Manifests(args) if args.prune => ClusterRequest {
-            prune: obsolete(&cluster),
+            prune: obsolete_objects(&cluster),
             ..ClusterRequest::default()
         },
         UpgradeCommand::Manifests(_) => ClusterRequest::default(),
     };
     let operation = request.build(kind, &name, kube.namespace());
-    let plan = Plan::of_cluster(operation, &cluster).unless(common.yes);
+    let plan = Plan::of_cluster(operation, &cluster).without_questions_if(common.yes);
     Box::pin(start(&client, &plan, &common.start)).await
 }
 
@@ -201,7 +201,7 @@ fn release_line(release: &Release) -> String {
 /// Parses the version argument. Other commands take the name of a cluster in this position, so the
 /// error for a word that looks like a name suggests `--cluster`.
 fn parse_target_version(text: &str) -> Result<String, String> {
-    version(text).map_err(|why| match names::object(text) {
+    parse_version(text).map_err(|why| match names::object(text) {
         Ok(name) if !name.contains('.') => {
             format!("{why}. If this is a cluster, write --cluster {name}")
         }

@@ -2,7 +2,7 @@
 
 use crate::runtime::api_server::warnings;
 use http::Response;
-use ichor_core::cluster::warnings::Planned;
+use ichor_core::cluster::warnings::PlanWarning;
 use std::collections::BTreeSet;
 use std::io::Write as _;
 use std::sync::{Mutex, PoisonError};
@@ -28,7 +28,9 @@ impl Warnings {
         let mut printed = self.printed.lock().unwrap_or_else(PoisonError::into_inner);
         // `operation cancel` says in its own words what this policy warns about.
         !text.contains("'ichor-repeat-warning'")
-            && !Planned::ALL.iter().any(|planned| planned.text() == text)
+            && !PlanWarning::ALL
+                .iter()
+                .any(|planned| planned.text() == text)
             && printed.insert(text.to_owned())
     }
 }

@@ -7,7 +7,7 @@ use crate::kit::{Kind, Manager, Store, Waker, spec_changed};
 use crate::runtime::clock;
 use ichor_core::common::applied::is_applied;
 use ichor_core::git::pruned::{Count, is_new_and_failed};
-use ichor_core::git::quiet::Burst;
+use ichor_core::git::quiet::EditSeries;
 use ichor_core::git::tools::Tool;
 use ichor_crds::{
     ALLOW_UNKNOWN, LocalReference, TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage,
@@ -22,7 +22,7 @@ pub struct Commits {
     /// Time without edits after which a commit counts as complete.
     quiet_period: Duration,
     /// The latest series of edits, by cluster name.
-    edit_series: Memory<Option<Burst>>,
+    edit_series: Memory<Option<EditSeries>>,
     /// Digest of the text that was last read from each patch's Secret, by patch name.
     secret_digests: Memory<Digest>,
 }
@@ -76,11 +76,12 @@ impl Commits {
         let text = digest(&patch.spec.patch);
         // Note the edit while `secret_digests` is locked. Otherwise a concurrent reader could find the new
         // text already known, and go on without waiting for the edit.
-        self.secret_digests.note(&patch.name_any(), |known| {
-            if std::mem::replace(known, text) != text {
-                self.note_edit(&patch.spec.cluster_ref.name);
-            }
-        });
+        self.secret_digests
+            .with_or_default(&patch.name_any(), |known| {
+                if std::mem::replace(known, text) != text {
+                    self.note_edit(&patch.spec.cluster_ref.name);
+                }
+            });
     }
 
     /// Returns how long a decision must wait for the edits of a cluster to stop, or `None` if it
@@ -93,8 +94,8 @@ impl Commits {
 
     /// Records that an object of the cluster was edited just now.
     fn note_edit(&self, cluster: &str) {
-        self.edit_series.note(cluster, |series| {
-            *series = Some(Burst::after_edit(
+        self.edit_series.with_or_default(cluster, |series| {
+            *series = Some(EditSeries::after_edit(
                 *series,
                 clock::monotonic(),
                 self.quiet_period,

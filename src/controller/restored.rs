@@ -7,7 +7,7 @@
 use crate::kit::live;
 use crate::kit::status::{self, Reported};
 use crate::runtime::clock;
-use ichor_core::backup::restored::{self, MARK, NEWER_CAS_KEY, NewerCas, newer_cas_secret};
+use ichor_core::backup::restored::{self, MARK_LEASE, NEWER_CAS_KEY, NewerCas, newer_cas_secret};
 use ichor_core::{InPart, Parsed};
 use ichor_crds::{MachineReclaim, RETRY, TalosCluster, TalosMachine, TalosOperation};
 use k8s_openapi::NamespaceResourceScope;
@@ -21,15 +21,15 @@ use std::time::Duration;
 /// Time between two attempts to check for a restore and to pause the objects.
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Sets or removes the restore mark, which is the holder of the Lease [`MARK`].
+/// Sets or removes the restore mark, which is the holder of the Lease [`MARK_LEASE`].
 pub async fn set_restore_mark(leases: &Api<Lease>, is_set: bool) -> Result<(), kube::Error> {
-    let found = leases.get_opt(MARK).await?;
+    let found = leases.get_opt(MARK_LEASE).await?;
     let mut lease = found.clone().unwrap_or_default();
-    lease.metadata.name = Some(MARK.to_owned());
+    lease.metadata.name = Some(MARK_LEASE.to_owned());
     lease.spec.get_or_insert_default().holder_identity = is_set.then(|| "restore".to_owned());
     let params = PostParams::default();
     if found.is_some() {
-        leases.replace(MARK, &params, &lease).await?;
+        leases.replace(MARK_LEASE, &params, &lease).await?;
     } else {
         leases.create(&params, &lease).await?;
     }
@@ -48,7 +48,7 @@ pub async fn pause_if_restored(client: &Client, namespace: &str) {
 async fn try_pause_if_restored(client: &Client, namespace: &str) -> Result<(), kube::Error> {
     let leases: Api<Lease> = Api::namespaced(client.clone(), namespace);
     let holder = leases
-        .get_opt(MARK)
+        .get_opt(MARK_LEASE)
         .await?
         .and_then(|lease| lease.spec?.holder_identity);
     if holder.is_none_or(|holder| holder.is_empty()) {

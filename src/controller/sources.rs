@@ -8,7 +8,7 @@ use crate::controller::patches::read_secret;
 use crate::kit::{Kind, Manager, Store, live};
 use ichor_core::Parsed;
 use ichor_core::config::configuration::{ConfigurationError, Objects, Rendered, Update};
-use ichor_core::config::fleet::{Claim, Fleet, are_contested};
+use ichor_core::config::fleet::{Claim, Fleet, may_conflict};
 use ichor_core::config::target::applies;
 use ichor_core::config::{content, encryption};
 use ichor_core::last_change::{Content, unproven_content};
@@ -176,7 +176,7 @@ impl Sources {
             .control_planes
             .iter()
             .map(|other| other.object());
-        let secrets = encryption::beside(&self.secrets, others);
+        let secrets = encryption::secrets_for_joining(&self.secrets, others);
         match self.render_and_check_first(&new_machine, &secrets).await {
             Ok(rendered) => FirstRender::Rendered(rendered),
             Err(why) => FirstRender::Failed(why),
@@ -195,7 +195,7 @@ impl Sources {
             ..self.render_context()
         }
         .first(&objects)?;
-        if self.are_contested(machine, &added) {
+        if self.may_conflict(machine, &added) {
             let check = |fleet: &Fleet<'_>| fleet.check_first(machine, &added);
             self.check_against_fleet(&objects, check).await?;
         }
@@ -211,7 +211,7 @@ impl Sources {
     ) -> Result<(Update, Objects), String> {
         let objects = self.objects_for(machine).await?;
         let mut update = self.render_context().update(&objects, current)?;
-        if self.are_contested(machine, &update.added) {
+        if self.may_conflict(machine, &update.added) {
             let check = |fleet: &Fleet<'_>| fleet.check_update(machine, &update);
             update.shared = self.check_against_fleet(&objects, check).await?;
         }
@@ -222,8 +222,12 @@ impl Sources {
     /// configuration was not read. The result is never sent to the machine.
     pub async fn render_declared(&self, machine: &TalosMachine) -> Result<Rendered, String> {
         let objects = self.objects_for(machine).await?;
-        content::declared(&objects, &self.secrets, unproven_content(machine).as_ref())
-            .map_err(|error| error.to_string())
+        content::render_for_unread_machine(
+            &objects,
+            &self.secrets,
+            unproven_content(machine).as_ref(),
+        )
+        .map_err(|error| error.to_string())
     }
 
     /// Returns the names of the patches that contribute to a change of the machine. Returns `None`
@@ -251,9 +255,9 @@ impl Sources {
     }
 
     /// Whether another machine may already have one of the `added` addresses.
-    fn are_contested(&self, machine: &TalosMachine, added: &[Claim]) -> bool {
+    fn may_conflict(&self, machine: &TalosMachine, added: &[Claim]) -> bool {
         let patches = self.patches.iter().map(|patch| patch.object());
-        are_contested(machine, added, &patches)
+        may_conflict(machine, added, &patches)
     }
 
     /// Runs `check` against all machines of the cluster, to find conflicting addresses. `own` has

@@ -58,7 +58,7 @@ pub fn add(_: &Args, _: &Metrics, manager: &mut Manager, services: &Arc<Services
     let waker = manager.add(Arc::new(reconciler), WORKERS);
     manager.wake_on::<TalosOperation>(
         &waker,
-        |before, now| upcoming::machines(before) != upcoming::machines(now),
+        |before, now| upcoming::machines_to_drain(before) != upcoming::machines_to_drain(now),
         |operation| vec![operation.spec.cluster_ref.name.clone()],
     );
 }
@@ -76,7 +76,7 @@ pub async fn await_first_attempt(services: &Services, facts: &OperationFacts, ta
     let Some(cluster) = facts.cluster.as_ref() else {
         return;
     };
-    let wanted = upcoming::tainted(cluster, &facts.operation);
+    let wanted = upcoming::machines_to_taint(cluster, &facts.operation);
     let deadline = clock::monotonic() + FIRST_ATTEMPT_TIMEOUT;
     while !wanted.is_empty()
         && services.taints_attempted.get(&cluster.name_any()) != Some(true)
@@ -107,7 +107,7 @@ impl Reconciler for Taints {
         let operations = self.operations.all();
         let wanted: Vec<_> = operations
             .iter()
-            .flat_map(|operation| upcoming::tainted(&cluster, operation))
+            .flat_map(|operation| upcoming::machines_to_taint(&cluster, operation))
             .collect();
         let has_succeeded = self.update(cluster, &wanted).await;
         self.is_untainted

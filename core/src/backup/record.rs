@@ -1,7 +1,7 @@
 //! Defines the record of a snapshot: a JSON file that is stored next to the snapshot, and names the
 //! snapshot's cluster and encryption keys.
 
-use crate::config::encryption::{KEYS, RESOURCES, covers, words};
+use crate::config::encryption::{KEYS, RESOURCES, covers, reported_items};
 use ichor_crds::{Snapshot, TalosMachine};
 use ichor_machineconfig::{Config, Encryption, Issuers};
 use serde::{Deserialize, Serialize};
@@ -75,7 +75,7 @@ impl RecordedKeys {
             .flat_map(|status| status.cluster_settings.clone())
             .collect();
         let [keys, resources] = [KEYS, RESOURCES].map(|setting| {
-            words(&reported, setting)
+            reported_items(&reported, setting)
                 .map(str::to_owned)
                 .collect::<Vec<_>>()
         });

@@ -3,7 +3,7 @@
 
 use super::plan::{REPLACES_PROXY, handover_refusal, installation_refusal};
 use super::{ControlPlane, Owner, PodNetwork, handover, settings, values_hash};
-use crate::common::automatic::automatic;
+use crate::common::automatic::automatic_operation;
 use crate::common::text::{LINE_MAX, namespace_flag, shorten};
 use ichor_crds::conditions::{CILIUM, cluster as reason};
 use ichor_crds::{
@@ -294,5 +294,5 @@ fn new_operation(cluster: &TalosCluster, owner: Owner, version: String) -> Talos
     );
     let mut spec = TalosOperationSpec::new(&cluster.name_any(), OperationKind::CiliumUpgrade);
     spec.cilium_upgrade = Some(CiliumUpgrade { version });
-    automatic(prefix, &occasion, spec)
+    automatic_operation(prefix, &occasion, spec)
 }

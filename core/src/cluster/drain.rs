@@ -93,7 +93,7 @@ impl Obstacle {
         let may_be_kept = matches!(pod.owner_kind.as_str(), "ReplicaSet" | "StatefulSet")
             && !pod.is_ichor
             && !pod.is_terminating;
-        let keeps = |budget: &&Budget| may_be_kept && budget.is_over(&pod.namespace, labels);
+        let keeps = |budget: &&Budget| may_be_kept && budget.covers_pod(&pod.namespace, labels);
         let budgets = closed.iter().filter(keeps);
         let budgets: Vec<_> = budgets.map(Budget::qualified_name).collect();
         let forbidden = plan(std::slice::from_ref(&pod), settings, false).missing_settings();

@@ -5,7 +5,7 @@
 
 use super::lease::holder;
 use crate::common::text::remote;
-use crate::common::time::as_stored;
+use crate::common::time::truncate_to_seconds;
 use ichor_crds::GROUP;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::jiff::Timestamp;
@@ -134,7 +134,7 @@ impl Checks {
             Reach::Failed(cause) => {
                 self.failures = self.failures.saturating_add(1);
                 self.first_failure.get_or_insert_with(|| Outage {
-                    since: as_stored(now),
+                    since: truncate_to_seconds(now),
                     cause,
                     checked_by: self.leader.clone(),
                 });

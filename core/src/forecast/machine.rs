@@ -136,7 +136,7 @@ impl<'a> Commit<'a> {
         let facts = self
             .predictor
             .facts(machine, Reading::Maintenance(Box::default()));
-        add_holds(change, expected::of_first(facts, first));
+        add_holds(change, expected::first_configuration_holds(facts, first));
         Ok(())
     }
 

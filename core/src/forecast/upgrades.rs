@@ -158,7 +158,7 @@ impl<'a> Upgrades<'a> {
         // If only the new schematic is known here, the needed acceptances cannot be predicted. The
         // controller will compare it with the schematic that the machine reports.
         if upgrade.automatic && (image_change.old.is_some() || image_change.new.is_none()) {
-            let (entries, _) = preflight::consent(&preflight::of_exchange(
+            let (entries, _) = preflight::consent(&preflight::image_change_findings(
                 &image_change,
                 &installer,
                 running,

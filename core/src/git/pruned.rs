@@ -5,7 +5,7 @@
 //! true when they are gone. Its reason records which objects count (see [`Scope`]).
 
 use crate::HasConditions as _;
-use crate::common::time::as_stored;
+use crate::common::time::truncate_to_seconds;
 use ichor_crds::conditions::{CHANGE_FAILED, PRUNED, READY, cluster as reason};
 use ichor_crds::{Acceptance, TalosCluster, TalosClusterStatus, TalosConfigPatch, condition};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -196,7 +196,7 @@ pub fn report(
         reason,
         &text,
         cluster.metadata.generation,
-        as_stored(now),
+        truncate_to_seconds(now),
     );
 }
 

@@ -184,7 +184,7 @@ fn remember_staged_replaced(process: &impl Process, facts: &Facts) {
         process
             .memory()
             .machines
-            .note(uid(&facts.machine), |known| {
+            .with_or_default(uid(&facts.machine), |known| {
                 known.converged = Some(converged);
             });
     }

@@ -56,7 +56,8 @@ pub async fn add_upkeep<R: Reader>(
     if let Comparison::Update(update) = &upkeep.comparison {
         let outcome =
             |id: String| with_rollout(process, &facts.machine, |rollout| rollout.outcome(&id));
-        upkeep.outcome = outcome(update.id()).or_else(|| outcome(update.old_id(&upkeep.objects)));
+        upkeep.outcome =
+            outcome(update.id()).or_else(|| outcome(update.legacy_id(&upkeep.objects)));
         if !update.risks.keys.is_empty() {
             facts.objects.keys = Some(process.keys(cluster).await?);
         }
@@ -89,7 +90,7 @@ pub async fn add_upkeep<R: Reader>(
         process
             .memory()
             .machines
-            .note(uid(&facts.machine), |known| {
+            .with_or_default(uid(&facts.machine), |known| {
                 known.converged = Some(Converged::new(&state, rendered.hash()));
                 known.waits = None;
             });
@@ -147,7 +148,7 @@ fn remembered_comparison(process: &impl Process, facts: &Facts, state: &str) -> 
     let (converged, waits) = process
         .memory()
         .machines
-        .known(uid(machine), |known| (known.converged, known.waits.clone()))?;
+        .with_existing(uid(machine), |known| (known.converged, known.waits.clone()))?;
     if converged.is_some_and(|converged| converged.is_current(state, machine.status.as_ref())) {
         return Some(Comparison::Unchanged);
     }

@@ -151,7 +151,7 @@ fn add_trial_and_ages(process: &impl Process, facts: &mut Facts) {
         process
             .memory()
             .machines
-            .known(uid(&facts.machine), |known| known.node = None);
+            .with_existing(uid(&facts.machine), |known| known.node = None);
     }
     let now = process.instant();
     let settings = process.settings();

@@ -8,7 +8,9 @@ use crate::machines::{
     Ages, Declarations, ExtraChecks, Facts, Leader, Others, Reading, Requests, Stored, Trial,
     reboot_since,
 };
-use crate::operations::acting::{actor, awaits, has_powered_off, rebooted_on, replaces};
+use crate::operations::acting::{
+    actor, boot_id_before_reboot, expects_return, has_powered_off, joins_as_replacement,
+};
 use crate::operations::awaits_endpoint;
 use crate::operations::beside::operation_on;
 use crate::operations::reboot_policy::{self, RebootProgress};
@@ -48,14 +50,16 @@ pub fn facts(process: &impl Process, machine: &TalosMachine) -> Facts {
         ..Ages::default()
     };
     let requests = Requests {
-        is_awaited: actor.iter().any(|actor| awaits(actor, operations())),
+        is_awaited: actor
+            .iter()
+            .any(|actor| expects_return(actor, operations())),
         rebooted_on: actor
             .as_ref()
-            .and_then(|actor| rebooted_on(machine, actor, operations())),
+            .and_then(|actor| boot_id_before_reboot(machine, actor, operations())),
         actor,
         was_powered_off: has_powered_off(machine, operations().map(|operation| &**operation)),
         policy_reboot: policy_reboot(process, machine),
-        replaces: replaces(machine, operations()),
+        replaces: joins_as_replacement(machine, operations()),
         restore_awaits_endpoint: operations()
             .any(|operation| awaits_endpoint(operation) == Some(&name)),
         operation_beside: operation_on(&control_planes, operations().map(|operation| &**operation)),

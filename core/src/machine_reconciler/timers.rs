@@ -27,17 +27,20 @@ pub fn age(
     status_time: Option<Timestamp>,
 ) -> Duration {
     let now = process.instant();
-    process.memory().machines.note(uid(machine), |known| {
-        let slot = &mut known.timers[timer as usize];
-        slot.take_if(|start| start.status_time != status_time);
-        let start = slot.get_or_insert_with(|| {
-            Box::new(TimerStart {
-                status_time,
-                first_seen: now,
-            })
-        });
-        now.saturating_duration_since(start.first_seen)
-    })
+    process
+        .memory()
+        .machines
+        .with_or_default(uid(machine), |known| {
+            let slot = &mut known.timers[timer as usize];
+            slot.take_if(|start| start.status_time != status_time);
+            let start = slot.get_or_insert_with(|| {
+                Box::new(TimerStart {
+                    status_time,
+                    first_seen: now,
+                })
+            });
+            now.saturating_duration_since(start.first_seen)
+        })
 }
 
 /// Stops a timer of a machine.
@@ -45,5 +48,5 @@ pub fn stop(process: &impl Process, machine: &TalosMachine, timer: Timer) {
     process
         .memory()
         .machines
-        .known(uid(machine), |known| known.timers[timer as usize] = None);
+        .with_existing(uid(machine), |known| known.timers[timer as usize] = None);
 }

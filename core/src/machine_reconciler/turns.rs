@@ -30,20 +30,23 @@ pub fn check_wait(
     // Even if no change is in progress, the machine may have to let less important ones go first.
     let may_yield =
         waited.is_none() && with_rollout(process, machine, |rollout| rollout.may_yield(turn));
-    let yields_since = process.memory().machines.note(uid(machine), |known| {
-        let since = known
-            .waits
-            .take()
-            .filter(|waits| waits.state == state)
-            .and_then(|waits| waits.yields_since);
-        let yields_since = may_yield.then(|| since.unwrap_or_else(|| process.memory().epoch()));
-        known.waits = Some(Box::new(PendingTurn {
-            state: state.to_owned(),
-            turn: turn.clone(),
-            yields_since,
-        }));
-        yields_since
-    });
+    let yields_since = process
+        .memory()
+        .machines
+        .with_or_default(uid(machine), |known| {
+            let since = known
+                .waits
+                .take()
+                .filter(|waits| waits.state == state)
+                .and_then(|waits| waits.yields_since);
+            let yields_since = may_yield.then(|| since.unwrap_or_else(|| process.memory().epoch()));
+            known.waits = Some(Box::new(PendingTurn {
+                state: state.to_owned(),
+                turn: turn.clone(),
+                yields_since,
+            }));
+            yields_since
+        });
     if yields_since.is_some_and(|epoch| wake_predecessors(process, machine, turn, epoch)) {
         with_rollout(process, machine, |rollout| rollout.note_yield(turn));
         return Some(Duration::ZERO);
@@ -74,19 +77,22 @@ pub fn mark_used(process: &impl Process, machine: &TalosMachine) {
     process
         .memory()
         .machines
-        .note(uid(machine), |known| known.waits = None);
+        .with_or_default(uid(machine), |known| known.waits = None);
 }
 
 /// Notes the `epoch` in which a reconcile has decided, and forgets a turn that is no longer wanted.
 pub fn note_decision(process: &impl Process, machine: &TalosMachine, epoch: u32, wants_turn: bool) {
     // There may be thousands of machines that await approval, so nothing is remembered about them.
     if machine.is_approved() {
-        process.memory().machines.note(uid(machine), |known| {
-            known.decided = epoch;
-            if !wants_turn {
-                known.waits = None;
-            }
-        });
+        process
+            .memory()
+            .machines
+            .with_or_default(uid(machine), |known| {
+                known.decided = epoch;
+                if !wants_turn {
+                    known.waits = None;
+                }
+            });
     }
 }
 
@@ -135,7 +141,7 @@ fn wake_predecessors(
         let known = process
             .memory()
             .machines
-            .known(uid(other), |known| (known.decided, known.waits.clone()));
+            .with_existing(uid(other), |known| (known.decided, known.waits.clone()));
         let intent = match &known {
             Some((decided_in, waits)) if *decided_in >= epoch => match waits {
                 Some(waits) => Intent::Waits(&waits.turn),

@@ -282,7 +282,7 @@ impl Prover {
         };
         let mut upgraded = machine.clone();
         upgraded.status.get_or_insert_default().talos_version = Some(running);
-        let differences = assessment::shown(
+        let differences = assessment::differences_to_show(
             &upgraded,
             &LastChange::of(&upgraded),
             &before,

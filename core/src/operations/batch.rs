@@ -430,7 +430,7 @@ fn task(
             awaits_bootstrap: awaits_bootstrap(cluster),
             is_rollout: request.kind().is_rollout(),
             cycles_power: request.kind().cycles_power,
-            is_unasked: is_automatic(&facts.operation),
+            is_automatic: is_automatic(&facts.operation),
             skips_drain: drain::is_switched_off(cluster),
             confirmed_losses: facts.operation.spec.confirm_data_loss.clone(),
             attempt_id: attempt_id(&facts.operation),

@@ -102,7 +102,7 @@ pub fn conclude<F>(
     // A failed pull is not retried while other machines of the batch are in progress. Its checks
     // may be stale by the time that one of them finishes, so the machine starts over.
     if has_finished_a_machine {
-        draft.machines().iter_mut().for_each(pull::forget);
+        draft.machines().iter_mut().for_each(pull::restart_steps);
     }
     if !orders.is_empty() {
         let status = set_progress(facts, draft).finish();

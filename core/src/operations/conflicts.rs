@@ -124,7 +124,7 @@ pub fn waits_for(new: &TalosOperationSpec, other: &TalosOperation) -> bool {
 /// `other` is in the phase `Paused`, that is, while it has failed or is waiting.
 pub fn holds_back(other: &TalosOperation, class: Class) -> bool {
     let is_paused = other.phase() == Some(OperationPhase::Paused);
-    let passed_by: &[Class] = if is_held(other) || pull::is_awaited(other) {
+    let passed_by: &[Class] = if is_held(other) || pull::only_awaits_retry(other) {
         &[Class::Direct, Class::Restore]
     } else {
         Kind::of(&other.spec).passed_by

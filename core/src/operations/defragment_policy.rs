@@ -5,7 +5,7 @@ use super::kinds::Request;
 use super::policy::is_being_adopted;
 use super::steps::window;
 use crate::cluster::database::{DEFAULT_QUOTA, unused};
-use crate::common::automatic::automatic;
+use crate::common::automatic::automatic_operation;
 use crate::common::time::elapsed;
 use crate::talos::membership::is_running;
 use ichor_crds::{
@@ -70,7 +70,7 @@ pub fn decide(
         return Decision::Later;
     }
     let windows = &spec.maintenance_windows;
-    if window::closed(windows, now).is_none() {
+    if window::wait_if_closed(windows, now).is_none() {
         return Decision::Start(Box::new(new_operation(cluster, last)));
     }
     match window::next_start(windows, now) {
@@ -108,7 +108,7 @@ fn defragmented_at(operation: &TalosOperation) -> Option<&Time> {
 fn new_operation(cluster: &TalosCluster, last: Option<&Time>) -> TalosOperation {
     let last = last.map(|time| time.0.as_second());
     let spec = TalosOperationSpec::new(&cluster.name_any(), OperationKind::EtcdDefragment);
-    automatic(
+    automatic_operation(
         PREFIX,
         &format!("{:?} {last:?}", cluster.metadata.uid),
         spec,

@@ -11,7 +11,7 @@ use super::kinds::{Kind, Request, skip_reason};
 use super::reboot_policy::is_policy_reboot;
 use super::withdrawal::{CATCH_UP, has_corrected_image, is_automatic};
 use crate::cluster::skew::{self, Product, Running};
-use crate::common::automatic::automatic;
+use crate::common::automatic::automatic_operation;
 use crate::common::earlier;
 use crate::common::text::hash;
 use crate::common::version::{Minor, is_older};
@@ -538,7 +538,7 @@ fn new_operation(
         "{:?} {:?} {:?} {handled:?} {left:?}",
         cluster.metadata.uid, cluster.metadata.generation, target.intermediate
     );
-    automatic(&prefix, &occasion, target.spec(cluster))
+    automatic_operation(&prefix, &occasion, target.spec(cluster))
 }
 
 /// Returns each Talos goal with the machines that have not reached it.

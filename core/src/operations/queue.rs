@@ -36,7 +36,7 @@ pub fn older_rollout<'a>(
     others: impl Iterator<Item = &'a TalosOperation>,
 ) -> Option<Wait> {
     let own = &facts.operation;
-    let windows = window::binding(facts.cluster.as_ref()?, &own.spec);
+    let windows = window::applicable(facts.cluster.as_ref()?, &own.spec);
     let has_completed_a_machine = own
         .entries()
         .iter()

@@ -4,7 +4,7 @@ use crate::Next;
 use crate::cluster::etcd::Etcd;
 use crate::operations::steps::tests::{Fake, decided, succeeded};
 use crate::operations::steps::{
-    self, Absence, Action, Change, NodeDeletion, Progress, State, Step, Task,
+    self, Action, Change, NodeDeletion, Progress, SignsOfLife, State, Step, Task,
 };
 use crate::operations::tests::{SETTINGS, at, begun, snapshot};
 use crate::operations::{
@@ -379,9 +379,9 @@ fn a_machine_that_is_gone_is_neither_drained_nor_reset() {
     let gone = || running("boot-1");
     let plan = decide(&snapshot, &gone(), &SETTINGS);
     assert!(matches!(plan, Plan::CleanUp(Step::DeleteNode)), "{plan:?}");
-    let answers = Absence {
-        answers_at: Some("10.5.0.7".to_owned()),
-        ..Absence::default()
+    let answers = SignsOfLife {
+        responding_address: Some("10.5.0.7".to_owned()),
+        ..SignsOfLife::default()
     };
     let reading = Fake {
         absence: answers,

@@ -104,7 +104,7 @@ impl Draft {
 
     /// Returns the status to write.
     pub(super) fn finish(mut self) -> TalosOperationStatus {
-        if !self.status.machines.iter().any(pull::is_repeated) {
+        if !self.status.machines.iter().any(pull::awaits_retry) {
             self.clear(PULL_KEEPS_FAILING);
         }
         if self
@@ -171,12 +171,12 @@ impl Draft {
         }
         self.clear(FAILED);
         self.drain_again();
-        pull::note_wait(&mut self.status, wait.reason);
+        pull::clear_outdated_status(&mut self.status, wait.reason);
         if self
             .status
             .machines
             .iter()
-            .any(|entry| pull::has_lasted(entry, self.now))
+            .any(|entry| pull::has_failed_too_long(entry, self.now))
         {
             self.set(PULL_KEEPS_FAILING, true, wait.reason, &wait.message);
         }
@@ -235,7 +235,7 @@ impl Draft {
                     if gives_up && machine.message.is_some() {
                         machine.warned = Some(true);
                     }
-                    pull::forget(machine);
+                    pull::restart_steps(machine);
                     continue;
                 }
                 _ => continue,

@@ -4,7 +4,7 @@ use super::in_progress;
 use super::kinds::{Request, all_steps};
 use crate::cluster::disruption::Transition;
 use crate::cluster::etcd::Etcd;
-use crate::operations::steps::{Presence, Step, is_back};
+use crate::operations::steps::{Presence, Step, has_finished_reboot};
 use crate::talos::calls::{Method, is_installing};
 use ichor_crds::{MachineOperationStatus, OperationPhase, TalosMachine, TalosOperation, is_copied};
 use serde_json::{Value, json};
@@ -66,7 +66,7 @@ pub fn has_had_effect(
     match steps.iter().find(|step| step.was_requested(entry)) {
         Some(step) => step.has_had_effect(entry, presence, etcd),
         // A newer release has recorded the call, which may stop the machine.
-        None => is_back(entry, presence),
+        None => has_finished_reboot(entry, presence),
     }
 }
 

@@ -45,7 +45,7 @@ pub fn machines_to_drain(operation: &TalosOperation) -> Vec<String> {
         || waiting_reason(operation) == Some(PAUSED)
         || is_scheduled(operation)
         || is_held(operation)
-        || pull::is_awaited(operation);
+        || pull::only_awaits_retry(operation);
     let has_begun = status
         .machines
         .iter()

@@ -3,7 +3,7 @@
 
 use super::{Assessment, Level, minute};
 use crate::OperationExt as _;
-use crate::operations::queue::place;
+use crate::operations::queue::order_key;
 use crate::operations::reboot_policy::is_policy_reboot;
 use crate::operations::steps::window;
 use crate::operations::{Kind, Start, is_over};
@@ -126,7 +126,7 @@ impl Agenda {
             subject,
             due,
             stops_policies: due == Due::AfterPerson && !is_policy_reboot(operation),
-            queue_position: Some(place(operation)),
+            queue_position: Some(order_key(operation)),
         });
     }
 
@@ -191,7 +191,7 @@ impl Agenda {
 impl Calendar {
     /// Returns when work is due, in words and as its earliest time.
     fn due_time(&self, due: Due, is_blocked: bool, now: Timestamp) -> (String, Option<Timestamp>) {
-        let is_closed = window::closed(&self.windows, now).is_some();
+        let is_closed = window::wait_if_closed(&self.windows, now).is_some();
         let words = match due {
             Due::At(time) => return (minute(time), Some(time)),
             Due::Running => "now",

@@ -3,7 +3,7 @@
 use super::activities::{Activities, Activity, RESTART_PERIOD};
 use super::warnings::Warning;
 use super::{Assessment, Level, SCHEDULED, minute};
-use crate::cluster::access::is_control_plane;
+use crate::cluster::access::is_approved_control_plane;
 use crate::cluster::skew::Running;
 use crate::common::text::listed;
 use crate::git::tools::Tool;
@@ -178,7 +178,7 @@ impl MachineDigest {
             is_approved: machine.is_approved(),
             has_other_image: is_true(machine, VERSIONS_DIFFER),
             is_unchecked: ready(machine).is_some_and(|ready| ready.reason == reason::APPLIED),
-            is_control_plane: is_control_plane(machine),
+            is_control_plane: is_approved_control_plane(machine),
             // Earlier releases did not write the condition `Healthy`. Without it, a ready machine
             // is taken to be healthy.
             is_healthy: health(machine)
@@ -193,7 +193,7 @@ impl MachineDigest {
             is_left_off: is_left_off(machine),
             stops_upgrades: own.reason == UNREACHABLE
                 && !is_left_off(machine)
-                && !is_control_plane(machine),
+                && !is_approved_control_plane(machine),
             warnings: Warning::of(machine),
             staged: staged_warning(machine),
             has_failed_change: has_failed_change(machine),
@@ -518,7 +518,7 @@ fn startup_deadline(machine: &TalosMachine, why: &str) -> Option<Timestamp> {
 }
 
 fn read_etcd(machine: &TalosMachine) -> Etcd {
-    if !is_control_plane(machine) {
+    if !is_approved_control_plane(machine) {
         return Etcd::Nothing;
     }
     if is_running(machine) || is_true(machine, ETCD_HAS_LEADER) {

@@ -79,7 +79,7 @@ pub struct Impasse<'a> {
 
 /// Returns why an operation in the state [`State::Working`] needs a person [waits-ask-for-help].
 pub fn impasse(operation: &TalosOperation) -> Option<Impasse<'_>> {
-    if let Some(condition) = manual_action::awaited(operation) {
+    if let Some(condition) = manual_action::active_condition(operation) {
         return Some(Impasse {
             reason: &condition.reason,
             message: &condition.message,

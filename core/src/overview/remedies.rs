@@ -21,7 +21,7 @@ use crate::common::version::{Minor, is_older};
 use crate::git::tools::Tool;
 use crate::operations::preflight::{unaccepted, unconfirmed_claims};
 use crate::operations::queue::waiting_reason;
-use crate::operations::steps::{IF_IT_HANGS, IF_IT_STAYS_DOWN};
+use crate::operations::steps::{ADVICE_IF_MACHINE_STAYS_DOWN, ADVICE_IF_TALOS_HANGS};
 use crate::operations::{Class, Request, wipe};
 use ichor_crds::conditions::operation::{
     CLUSTER_PAUSED, MACHINE_PAUSED, MEMBER_UNHEALTHY, NO_WINDOW, STEP_FAILED, TWO_CONTROL_PLANES,
@@ -686,7 +686,7 @@ impl State<'_> {
 pub fn operation_steps(state: State<'_>, object: &TalosOperation) -> Vec<Step> {
     let name = object.name_any();
     let step = |text: &str, verb: &str| Step::ichor(text, format!("operation {verb} {name}"));
-    let destroys = wipe::of_resume(object);
+    let destroys = wipe::effect_of_resume(object);
     let resume = match &destroys {
         Some(effect) => step(
             &format!("To {effect}, fix the cause and resume it"),
@@ -694,7 +694,7 @@ pub fn operation_steps(state: State<'_>, object: &TalosOperation) -> Vec<Step> {
         ),
         None => step("After fixing the cause", "resume"),
     };
-    let after_failure = if wipe::is_ahead(object) {
+    let after_failure = if wipe::is_yet_to_begin(object) {
         vec![cancel_step(object), resume]
     } else {
         vec![resume]
@@ -827,8 +827,8 @@ fn by_hand_row(object: &TalosOperation) -> Vec<Step> {
 /// pause may start a wipe, so the step that cancels the wipe comes first.
 fn paused_row(kind: &str, object: &TalosOperation) -> Vec<Step> {
     let unpause = format!("remove spec.paused from the {kind}");
-    match wipe::of_resume(object) {
-        Some(effect) if wipe::is_ahead(object) => vec![
+    match wipe::effect_of_resume(object) {
+        Some(effect) if wipe::is_yet_to_begin(object) => vec![
             cancel_step(object),
             Step::say(format!("To continue, and {effect}, {unpause}")),
         ],
@@ -890,7 +890,7 @@ fn accept_step(cluster: &str) -> Step {
 
 fn hanging_boot_step() -> Step {
     Step::say(format!(
-        "It has been unreachable since it installed another Talos. {IF_IT_STAYS_DOWN}. {IF_IT_HANGS}"
+        "It has been unreachable since it installed another Talos. {ADVICE_IF_MACHINE_STAYS_DOWN}. {ADVICE_IF_TALOS_HANGS}"
     ))
 }
 
@@ -911,7 +911,7 @@ fn cilium_row(name: &str, cluster: &ClusterDigest) -> Vec<Step> {
                 "Set spec.cni.cilium.version of the TalosCluster to {running}{}",
                 in_git(cluster.tool)
             ))];
-            if crate::cilium::step_error(running, wanted).is_none() {
+            if crate::cilium::skipped_minor_error(running, wanted).is_none() {
                 steps.push(apply("To go back to the older version instead"));
             }
             steps

@@ -10,8 +10,8 @@ use http::StatusCode;
 use ichor_certs::bundle::SecretsBundle;
 use ichor_certs::mint::kubernetes_admin;
 use ichor_core::cilium::{
-    Agents, Base, BeforeHelm, Found, HelmAction, HelmJob, HelmRun, JOB, NETWORKS, NewJob, Outcome,
-    Revision, SECRET, VALUES,
+    Agents, Base, BeforeHelm, HelmAction, HelmJob, HelmRun, JOB, NETWORKS, NewJob, Outcome,
+    PodNetwork, Revision, SECRET, VALUES,
 };
 use ichor_crds::is_object_name;
 use ichor_crds::text::bounded;
@@ -34,8 +34,8 @@ const RELEASE_BYTES_MAX: u64 = 16 << 20;
 
 impl Nodes {
     /// Reads the DaemonSets of the pod network, and the Nodes.
-    pub async fn network(&self) -> Result<Found, AccessRefused> {
-        let mut found = Found::default();
+    pub async fn network(&self) -> Result<PodNetwork, AccessRefused> {
+        let mut found = PodNetwork::default();
         let networks = ListParams::default().labels(&format!("k8s-app in ({NETWORKS})"));
         let add_to_found = |daemon_set: Value| {
             match daemon_set["metadata"]["labels"]["k8s-app"].as_str() {
@@ -76,7 +76,7 @@ impl Nodes {
     }
 
     /// Reads everything that [`Self::network`] reads, and also Cilium's settings and Helm release.
-    pub async fn cilium(&self) -> Result<Found, AccessRefused> {
+    pub async fn cilium(&self) -> Result<PodNetwork, AccessRefused> {
         let mut found = self.network().await?;
         if let Some(agents) = &mut found.agents {
             agents.release = agents.release.take().filter(|name| is_object_name(name));
@@ -112,7 +112,7 @@ impl Nodes {
             .filter_map(revision)
             .collect();
         found.revisions.sort_by_key(|revision| revision.number);
-        if let Some(revision) = found.revision() {
+        if let Some(revision) = found.deployed_revision() {
             let secret: Option<Secret> = self
                 .at(&secret_path(&found.revision_secret(revision.number)))
                 .await?;
@@ -183,7 +183,9 @@ impl Nodes {
             return Ok(HelmRun::Job(job));
         }
         let found = self.cilium().await?;
-        let deployed_by = found.revision().and_then(|revision| revision.job.clone());
+        let deployed_by = found
+            .deployed_revision()
+            .and_then(|revision| revision.job.clone());
         Ok(HelmRun::Gone { deployed_by })
     }
 

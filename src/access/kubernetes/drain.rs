@@ -101,7 +101,7 @@ impl Nodes {
             .await?;
         let mut next = handover::decide(leader, &replicas, waited);
         if next == Handover::Leave && self.evict(leader).await?.is_some() {
-            next = handover::after_refusal(waited);
+            next = handover::wait_or_stay(waited);
         }
         Ok(match next {
             Handover::Leave | Handover::Wait => {

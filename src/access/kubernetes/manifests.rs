@@ -8,7 +8,7 @@ use super::checks::group_path;
 use super::{AccessRefused, Nodes};
 use http::StatusCode;
 use ichor_core::cluster::manifests::{
-    INVENTORY, Id, MANAGER, OWNER, as_applied, differs, is_taken_over,
+    INVENTORY, Id, MANAGER, OWNER, differs, is_taken_over, managed_fields_for_apply,
 };
 use ichor_crds::ManifestObject;
 use ichor_crds::ManifestState::{self, Missing, Obsolete, Outdated, TakenOver};
@@ -104,7 +104,7 @@ impl Nodes {
             .filter_map(|config_map| config_map["data"].as_object());
         for key in entries.flat_map(|data| data.keys()) {
             if let Some(id) = Id::from_key(key)
-                && !ids.iter().any(|wanted| id.is_of(wanted))
+                && !ids.iter().any(|wanted| id.is_described_by(wanted))
             {
                 self.sync_obsolete(key, id, &ids, mode, &mut outcome)
                     .await?;
@@ -155,7 +155,7 @@ impl Nodes {
         // object.
         if !matches!(mode, Mode::Compare)
             && let Some(live) = &live
-            && let Some(fields) = as_applied(live)
+            && let Some(fields) = managed_fields_for_apply(live)
         {
             let change = json!({"metadata": {
                 "resourceVersion": live["metadata"]["resourceVersion"],
@@ -233,7 +233,7 @@ impl Nodes {
         };
         // Compare with the manifests again, because `resolve_collection` has corrected the ID: the
         // inventory's key of a cluster-scoped object may contain a namespace.
-        if is_taken_over(&live) || wanted.iter().any(|manifest| id.is_of(manifest)) {
+        if is_taken_over(&live) || wanted.iter().any(|manifest| id.is_described_by(manifest)) {
             return Ok(());
         }
         match mode {

@@ -42,7 +42,7 @@ impl Nodes {
         );
         (
             capacity
-                .map(|capacity| capacity.without_off(facts.machines))
+                .map(|capacity| capacity.without_powered_off(facts.machines))
                 .map_err(|refused| refused.to_string()),
             obstacles.map_err(|refused| refused.to_string()),
         )

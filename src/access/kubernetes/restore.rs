@@ -2,7 +2,7 @@
 
 use super::{AccessRefused, Nodes};
 use http::StatusCode;
-use ichor_core::backup::restored::MARK;
+use ichor_core::backup::restored::MARK_LEASE;
 use ichor_crds::is_object_name;
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
@@ -36,7 +36,7 @@ struct ObjectId {
 }
 
 impl Nodes {
-    /// Tells each Ichor in the cluster that etcd was restored, by writing the Lease [`MARK`] into
+    /// Tells each Ichor in the cluster that etcd was restored, by writing the Lease [`MARK_LEASE`] into
     /// its namespace. Then deletes the controller's Pods, because a controller reads this Lease
     /// only when it becomes the leader.
     pub async fn mark_restore(&self) -> Result<(), AccessRefused> {
@@ -48,14 +48,14 @@ impl Nodes {
             let mark = json!({
                 "apiVersion": "coordination.k8s.io/v1",
                 "kind": "Lease",
-                "metadata": {"name": MARK},
+                "metadata": {"name": MARK_LEASE},
                 "spec": {"holderIdentity": "restore"},
             });
             let leases = Request::new(format!(
                 "/apis/coordination.k8s.io/v1/namespaces/{namespace}/leases"
             ));
             self.change(leases.patch(
-                MARK,
+                MARK_LEASE,
                 &PatchParams::apply("ichor-restore").force(),
                 &Patch::Apply(mark),
             ))

@@ -2,7 +2,7 @@
 
 use super::restore::{NETWORK_APPS, OBJECTS_MAX};
 use super::{AccessRefused, Nodes};
-use ichor_core::operations::steps::{Pods, Workload, WorkloadKind};
+use ichor_core::operations::steps::{NetworkWorkloads, Workload, WorkloadKind};
 use ichor_crds::is_object_name;
 use ichor_machineconfig::is_same_pem;
 use jiff::Timestamp;
@@ -57,8 +57,8 @@ impl Nodes {
         &self,
         certificate: &str,
         restarted_at: Timestamp,
-    ) -> Result<Pods, AccessRefused> {
-        Ok(Pods {
+    ) -> Result<NetworkWorkloads, AccessRefused> {
+        Ok(NetworkWorkloads {
             outdated_namespaces: self.namespaces_without_ca(certificate).await?,
             workloads: self.network_workloads(&restarted_at.to_string()).await?,
         })

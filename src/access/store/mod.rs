@@ -15,7 +15,9 @@ pub use s3::Bucket;
 pub use unpack::{Identities, Packed, WrongKey};
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use ichor_core::backup::{File, Record, find_file, is_snapshot, objects_of, record_of};
+use ichor_core::backup::{
+    File, Record, find_file, is_snapshot, objects_file_name, record_file_name,
+};
 use ichor_crds::Snapshot;
 use ichor_crds::text::bounded;
 use jiff::Timestamp;
@@ -147,7 +149,10 @@ impl Store {
     /// Whether the folder has both a snapshot and its metadata file.
     pub async fn has(&self, snapshot: &str) -> Result<bool, StoreError> {
         let names = self.names().await?;
-        Ok(names.iter().any(|name| name == snapshot) && names.contains(&record_of(snapshot)))
+        Ok(
+            names.iter().any(|name| name == snapshot)
+                && names.contains(&record_file_name(snapshot)),
+        )
     }
 
     /// Completes a snapshot name that a user has given without its file extension. If no file
@@ -201,7 +206,7 @@ impl Store {
         files.truncate(limit);
         let reads = files
             .iter_mut()
-            .filter(|file| names.contains(record_of(&file.name).as_str()))
+            .filter(|file| names.contains(record_file_name(&file.name).as_str()))
             .map(async |file| {
                 file.record = match known.iter().find(|snapshot| snapshot.name == file.name) {
                     Some(record) => Some(record.clone()),
@@ -234,7 +239,9 @@ impl Store {
     /// Reads the metadata file of a snapshot. Returns `None` if the file is missing, is invalid, or
     /// describes another snapshot.
     pub async fn record(&self, snapshot: &str) -> Result<Option<Record>, StoreError> {
-        let text = self.read(&record_of(snapshot), RECORD_BYTES_MAX).await?;
+        let text = self
+            .read(&record_file_name(snapshot), RECORD_BYTES_MAX)
+            .await?;
         Ok(text
             .and_then(|text| serde_json::from_slice::<Record>(&text).ok())
             .filter(|record| record.snapshot.name == snapshot && snapshot.len() <= 253)
@@ -289,9 +296,9 @@ impl Store {
     /// deletion never leaves a snapshot without its metadata.
     pub async fn delete(&self, snapshot: &str) -> Result<(), StoreError> {
         for name in [
-            objects_of(snapshot),
+            objects_file_name(snapshot),
             snapshot.to_owned(),
-            record_of(snapshot),
+            record_file_name(snapshot),
         ] {
             match self.files.delete(&key(&name)).await {
                 Ok(()) | Err(object_store::Error::NotFound { .. }) => {}

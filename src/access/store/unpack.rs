@@ -182,7 +182,7 @@ impl Packed {
                 copy.as_file().sync_all()?;
                 if let Some(record) = &this.record {
                     std::fs::write(
-                        file_path(&folder, &ichor_core::backup::record_of(&this.name)),
+                        file_path(&folder, &ichor_core::backup::record_file_name(&this.name)),
                         serde_json::to_vec(record)?,
                     )?;
                 }

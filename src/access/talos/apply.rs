@@ -49,7 +49,7 @@ impl Applied {
 fn secret_remover(sent: &Rendered) -> impl Fn(&str) -> String {
     let redactor = LazyCell::new(|| Redactor::of(sent.text()));
     move |text| match &*redactor {
-        Some(redactor) => sent.concealed().message(&redactor.quote(text)),
+        Some(redactor) => sent.concealed().message(&redactor.sanitize(text)),
         None => WITHHELD.to_owned(),
     }
 }

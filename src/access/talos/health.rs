@@ -136,12 +136,12 @@ impl Machines {
     }
 
     /// Removes the Nodes of powered-off workers from `capacity`, so that no drain waits for them.
-    pub fn without_off(&self, cluster: &str, capacity: Capacity) -> Capacity {
+    pub fn without_powered_off(&self, cluster: &str, capacity: Capacity) -> Capacity {
         if capacity.sick.is_empty() {
             return capacity;
         }
         let stored = self.store.find(&Key::Cluster(cluster.to_owned()));
-        capacity.without_off(stored.iter().map(|machine| machine.object()))
+        capacity.without_powered_off(stored.iter().map(|machine| machine.object()))
     }
 
     /// Checks the servers that must work before an operation disrupts `machine`: the endpoint, and

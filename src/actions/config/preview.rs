@@ -244,7 +244,7 @@ fn compare(
     }
     let patches = before.patches.iter().chain(&after.patches);
     let specs = patches.map(|patch| &patch.spec);
-    let shown = assessment::shown(
+    let shown = assessment::differences_to_show(
         &after.machine,
         &LastChange::of(&after.machine),
         &old,
@@ -314,7 +314,7 @@ fn awaited_reboot(stored: &Objects, rendered: &Config) -> Option<String> {
         let earlier = without
             .render(None, &Secrets::placeholders("unknown"))
             .ok()?;
-        let differences = assessment::shown(
+        let differences = assessment::differences_to_show(
             &stored.machine,
             &LastChange::of(&stored.machine),
             &earlier,

@@ -67,7 +67,7 @@ pub fn compare(
         .unwrap_or_else(|| Secrets::assumed_for(current));
     let rendered = objects.render_complete(Some(current), &secrets)?;
     let specs = objects.patches.iter().map(|patch| &patch.spec);
-    Ok(assessment::shown(
+    Ok(assessment::differences_to_show(
         &objects.machine,
         &LastChange::of(&objects.machine),
         current,

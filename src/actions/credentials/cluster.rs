@@ -6,7 +6,7 @@ use crate::actions::config::{ConfigError, read_bundle, read_current};
 use anyhow::{Context as _, bail, ensure};
 use ichor_certs::{CertificateAuthority, SecretsBundle, file};
 use ichor_core::Parsed;
-use ichor_core::cluster::access::is_control_plane;
+use ichor_core::cluster::access::is_approved_control_plane;
 use ichor_crds::{TalosCluster, TalosMachine};
 use ichor_machineconfig::Config;
 use ichor_talos::{Credential, Dialer};
@@ -49,7 +49,7 @@ pub async fn control_planes(
         .iter()
         .filter_map(object::parsed)
         .filter_map(Parsed::into_complete)
-        .filter(is_control_plane)
+        .filter(is_approved_control_plane)
         .collect())
 }
 

@@ -57,5 +57,5 @@ pub(super) async fn talos_admin_credential(
 pub async fn ask_endpoint(client: &Client, cluster: &TalosCluster) -> anyhow::Result<Answer> {
     let (access, managed) = kubernetes_access(client, cluster).await?;
     let question = Question::endpoint(cluster, []);
-    Ok(access.ask(&managed, question).await.answer)
+    Ok(access.probe_readyz(&managed, question).await.answer)
 }

@@ -25,7 +25,7 @@ pub const CANCELLING: &str = "Deleting an operation cancels what it has not begu
 pub fn resume_warning(operation: &TalosOperation) -> Option<String> {
     Some(visible(&format!(
         "Ichor will {}.",
-        wipe::of_resume(operation)?
+        wipe::effect_of_resume(operation)?
     )))
 }
 

@@ -59,11 +59,11 @@ pub(super) async fn read_all(
             // roles may read Nodes or Pods, so fall back to a certificate from the secrets bundle,
             // which an administrator may read.
             if cluster.spec.kubernetes_access == AccessMode::OwnCluster
-                && let both @ (Ok(_), Ok(_)) = as_user.for_drains(facts).await
+                && let both @ (Ok(_), Ok(_)) = as_user.drain_readings(facts).await
             {
                 return Ok(both);
             }
-            Ok(access()?.for_drains(facts).await)
+            Ok(access()?.drain_readings(facts).await)
         });
         (readings.capacity, readings.obstacles) = match capacity_and_obstacles.await {
             Ok(both) => both,
@@ -244,7 +244,7 @@ async fn breaking_changes(client: &Client, facts: &Facts<'_>) -> Reading<Vec<(St
     let upgraded = facts.new_releases();
     let has_breaking_changes = upgraded
         .iter()
-        .any(|(_, release)| breaking::has_rows(*release));
+        .any(|(_, release)| breaking::has_known_breakage(*release));
     if !facts.cluster.is_managed() || !has_breaking_changes {
         return Ok(found);
     }
@@ -317,9 +317,9 @@ async fn missing_extensions(facts: &Facts<'_>, allow_local_addresses: bool) -> V
             schematics.push(wanted);
         }
     }
-    let checks = schematics
-        .into_iter()
-        .map(|(schematic, version)| Factory::look_ahead(schematic, version, allow_local_addresses));
+    let checks = schematics.into_iter().map(|(schematic, version)| {
+        Factory::check_schematic_if_reachable(schematic, version, allow_local_addresses)
+    });
     let errors = join_all(checks).await.into_iter().filter_map(Result::err);
     errors.map(|error| error.to_string()).collect()
 }
@@ -340,6 +340,6 @@ async fn missing_version(facts: &Facts<'_>, allow_local_addresses: bool) -> Opti
         matches!(origin, Origin::Factory { registry, .. } if registry == host)
             .then_some(&upgrade.version)
     })?;
-    let missing = Factory::look_for_version(&url, version, allow_local_addresses).await;
+    let missing = Factory::check_version_if_reachable(&url, version, allow_local_addresses).await;
     Some(missing.err()?.to_string())
 }

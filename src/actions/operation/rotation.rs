@@ -93,7 +93,7 @@ impl Rotation {
                 !is_refused,
                 "the new {ca} is one that the cluster uses or has retired, so there is nothing to rotate"
             );
-            let mut status_entry = wanted.both();
+            let mut status_entry = wanted.trusting_both_cas();
             if let Some(previous) = keychain.find(*ca, &status_entry.previous) {
                 previous_cas_file = previous
                     .put_into(previous_cas_file.as_bytes(), None)?

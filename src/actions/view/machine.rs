@@ -53,7 +53,7 @@ pub fn next_with_logs(
         text,
         format!(
             "machine logs {}{} --tail 50",
-            inventory.words(&name),
+            inventory.machine_arguments(&name),
             log.unwrap_or_default()
         ),
     );

@@ -76,7 +76,7 @@ async fn decide(
     let namespace = args.kube.namespace();
     let request = access::find(&client, namespace, &args.name).await?;
     let is_approval = approval == AccessApproval::Approved;
-    access::check(&request, approval)?;
+    access::ensure_decidable(&request, approval)?;
     let mut screen = Screen::on_stdout();
     if request.spec.approval != approval {
         // Try the decision as a dry run, so that the user is not asked to confirm a decision that

@@ -117,7 +117,7 @@ async fn issue_offline(
     mut offline: Offline,
     screen: &mut Screen,
 ) -> anyhow::Result<Outcome> {
-    offline.ask(None, &dialer()).await?;
+    offline.read_running_configs(None, &dialer()).await?;
     let warnings: Vec<_> = offline
         .warnings
         .iter()

@@ -133,7 +133,7 @@ async fn confirm_and_write(
     }
     let plan = written?;
     screen.show_spinner("waiting for the controller to compare the machines");
-    let unmatched = Box::pin(adopt::unmatched(client, &plan)).await;
+    let unmatched = Box::pin(adopt::wait_for_first_unconfirmed(client, &plan)).await;
     screen.clear_spinner();
     if let Some(machine) = unmatched {
         let text = format!(
@@ -308,7 +308,8 @@ async fn credential_and_members_from_talosconfig(
         Talosconfig::parse(&file::input(&path, "talosconfig")?).with_context(unusable)?;
     let context = args.context.as_deref();
     let credential = talosconfig.context(context).with_context(unusable)?;
-    let credential = adopt::unexpired(credential, bundle, clock::now()).with_context(unusable)?;
+    let credential =
+        adopt::renew_if_expired(credential, bundle, clock::now()).with_context(unusable)?;
     if let Some(address) = args.add_machine {
         return Ok((credential, Members::Add(address)));
     }

@@ -103,7 +103,7 @@ async fn restore_by_operation(args: &RestoreArgs) -> Result<Outcome> {
     let snapshot_name = args.snapshot.snapshot.as_deref();
     let mut plan = Plan::restore_from(&backup, snapshot_name, secret_name.as_deref())
         .map_err(anyhow::Error::msg)?
-        .unless(args.yes);
+        .without_questions_if(args.yes);
     // `confirm` tries the operation as a dry run, and admission rejects a reference to a Secret
     // that does not exist. The Secret is only created after the confirmation, so the plan is
     // confirmed without the reference, and a copy of the operation keeps it.
@@ -214,7 +214,7 @@ async fn restore_directly(args: &RestoreArgs, location: Location) -> Result<Outc
     dialogue.screen.print(&operation::about(&plan))?;
     let mut warnings = Box::pin(recovery.data_loss()).await;
     warnings.extend_from_slice(&recovery.unchecked);
-    if recovery.snapshot.keys().is_none() {
+    if recovery.snapshot.encryption_keys().is_none() {
         warnings.push(KEYS_UNCHECKED.to_owned());
     }
     let warning_lines: Vec<_> = warnings
@@ -243,12 +243,12 @@ async fn restore_directly(args: &RestoreArgs, location: Location) -> Result<Outc
     let (result, follow_up_commands) = match recovered {
         Ok(done) => done,
         Err(InitError::Failed(error)) => return Err(error),
-        Err(InitError::Late(text)) => {
+        Err(InitError::TimedOut(text)) => {
             let text = format!("--timeout has passed: {text}. To continue, run the command again");
             screen.print_last(&[Line::step(Label::Wait, text)]);
             return Ok(Outcome::Continues);
         }
-        Err(InitError::Ask(text)) => {
+        Err(InitError::NeedsUser(text)) => {
             screen.print_last(&[Line::step(Label::Paused, text)]);
             return Ok(Outcome::Waiting);
         }
@@ -290,8 +290,8 @@ fn plan_for_direct_restore(recovery: &Recovery, yes: bool) -> Plan {
         .as_ref()
         .and_then(|record| record.snapshot.taken_at.as_ref())
         .map(|time| time.0);
-    let mut plan =
-        Plan::restore(operation.clone(), taken_at).unless(yes && recovery.unchecked.is_empty());
+    let mut plan = Plan::restore(operation.clone(), taken_at)
+        .without_questions_if(yes && recovery.unchecked.is_empty());
     plan.rows = vec![
         row("endpoint", visible(&cluster.spec.endpoint)),
         rows::list("wiped", wiped),

@@ -5,7 +5,7 @@ use crate::actions::api::cluster::find_cluster;
 use crate::actions::api::permission;
 use crate::actions::operation::acceptance::{self, Pending, describe, untested_talos};
 use crate::actions::text::rows::{self, visible};
-use crate::actions::view::overview::awaited_command;
+use crate::actions::view::overview::awaited_command_hint;
 use crate::cli::answers::Answers;
 use crate::cli::connect::KubeArgs;
 use crate::cli::outcome::Outcome;
@@ -47,7 +47,7 @@ pub async fn accept(args: &AcceptArgs) -> anyhow::Result<Outcome> {
     if let Some(setting) = &args.only
         && !pending.changes.is_empty()
     {
-        pending = pending.of_setting(&cluster, setting);
+        pending = pending.limited_to_setting(&cluster, setting);
         anyhow::ensure!(
             !pending.changes.is_empty(),
             "no machine waits for {setting:?}. To see the other changes, run the command with --print instead of --only"
@@ -55,7 +55,7 @@ pub async fn accept(args: &AcceptArgs) -> anyhow::Result<Outcome> {
     }
     let untested_talos_entry = args.untested_talos.as_ref();
     if let Some(entry) = untested_talos_entry {
-        pending = Pending::only(&cluster, entry);
+        pending = Pending::single_entry(&cluster, entry);
     }
     let mut screen = Screen::on_stderr_if(args.print);
     if pending.changes.is_empty() {
@@ -64,7 +64,7 @@ pub async fn accept(args: &AcceptArgs) -> anyhow::Result<Outcome> {
             None => format!("no machine of cluster {name} is waiting for an acceptance"),
         };
         screen.print(&[Line::step(Label::Done, text)])?;
-        if let Some(text) = Box::pin(awaited_command(&client, namespace, name)).await {
+        if let Some(text) = Box::pin(awaited_command_hint(&client, namespace, name)).await {
             screen.print(&[Line::step(Label::Waiting, text)])?;
         }
         return Ok(Outcome::Done);

@@ -124,7 +124,7 @@ pub struct SettingsArgs {
     #[arg(long, value_name = "flannel|cilium|none", value_parser = ["flannel", "cilium", "none"], hide_possible_values = true)]
     cni: Option<String>,
     /// Version of Cilium [default: v1.20.0].
-    #[arg(long, value_name = "VERSION", value_parser = crate::actions::view::plan::version)]
+    #[arg(long, value_name = "VERSION", value_parser = crate::actions::view::plan::parse_version)]
     cilium_version: Option<String>,
     /// File with values for Cilium's chart, in addition to those for Talos.
     #[arg(long, value_name = "FILE", value_parser = values)]

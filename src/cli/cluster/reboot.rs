@@ -42,6 +42,6 @@ pub async fn reboot(args: &RebootArgs) -> anyhow::Result<Outcome> {
         ..rollout
     };
     let operation = request.build(OperationKind::Reboot, name, kube.namespace());
-    let plan = Plan::of_cluster(operation, &cluster).unless(args.yes);
+    let plan = Plan::of_cluster(operation, &cluster).without_questions_if(args.yes);
     Box::pin(start(&client, &plan, &args.start)).await
 }

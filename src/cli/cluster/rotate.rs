@@ -70,7 +70,8 @@ pub async fn rotate(args: &RotateArgs) -> anyhow::Result<Outcome> {
         args.max_unavailable,
     ))
     .await?;
-    let mut plan = Plan::of_cluster(rotation.operation.clone(), &cluster).unless(args.yes);
+    let mut plan =
+        Plan::of_cluster(rotation.operation.clone(), &cluster).without_questions_if(args.yes);
     let mut screen = Screen::on_stderr_if(watch.end.output.is_some());
     if let Some(outcome) = Box::pin(confirm(&client, &mut plan, &args.start, &mut screen)).await? {
         return Ok(outcome);

@@ -7,7 +7,7 @@ use crate::cli::outcome::Outcome;
 use crate::cli::scope::{self, ClusterName};
 use crate::runtime::duration;
 use ichor_core::common::time::format_duration;
-use ichor_core::operations::shutdown::SHORTEST_AND_LONGEST;
+use ichor_core::operations::shutdown::WITHIN_RANGE;
 use std::time::Duration;
 
 /// Arguments of `ichor cluster shutdown`.
@@ -33,16 +33,17 @@ pub async fn shutdown(args: &ShutdownArgs) -> anyhow::Result<Outcome> {
     let namespace = kube.namespace();
     let name = &scope::given_or_only_cluster(&client, namespace, args.cluster.given()).await?;
     let machines = machines_of(&client, namespace, name).await?;
-    let plan = Plan::shutdown(name, namespace, &machines, args.within).unless(args.yes);
+    let plan =
+        Plan::shutdown(name, namespace, &machines, args.within).without_questions_if(args.yes);
     Box::pin(start(&client, &plan, &args.start)).await
 }
 
 fn deadline(text: &str) -> Result<Duration, String> {
     let within = duration::parse_seconds(text).ok();
-    let within = within.filter(|within| SHORTEST_AND_LONGEST.contains(within));
+    let within = within.filter(|within| WITHIN_RANGE.contains(within));
     within.ok_or_else(|| {
-        let shortest = format_duration(*SHORTEST_AND_LONGEST.start());
-        let longest = format_duration(*SHORTEST_AND_LONGEST.end());
+        let shortest = format_duration(*WITHIN_RANGE.start());
+        let longest = format_duration(*WITHIN_RANGE.end());
         format!("must be a duration from {shortest} to {longest} in whole seconds, such as 3m")
     })
 }

@@ -66,7 +66,9 @@ async fn render_from_files(args: &RenderArgs, mut offline: Offline) -> Result<()
         );
     };
     let machine = machine.clone();
-    let answers = offline.ask(Some(&machine), &dialer()).await?;
+    let answers = offline
+        .read_running_configs(Some(&machine), &dialer())
+        .await?;
     let mut objects = offline.objects_of(&machine, &answers);
     for warning in &offline.warnings {
         remark(&escape_lines(&format!("Warning: {warning}")));
@@ -75,10 +77,15 @@ async fn render_from_files(args: &RenderArgs, mut offline: Offline) -> Result<()
         add_patches(&mut objects, path)?;
     }
     offline.require_texts(&objects)?;
-    let rendered = render_and_output(args, &objects, answers.of(&machine), Some(&offline.secrets))?;
+    let rendered = render_and_output(
+        args,
+        &objects,
+        answers.config_of(&machine),
+        Some(&offline.secrets),
+    )?;
     // Compare the result with the running configuration. If the files lack a patch, this is the
     // user's only chance to notice before applying the result.
-    if let Ok(current) = answers.of(&machine) {
+    if let Ok(current) = answers.config_of(&machine) {
         let paths: Vec<_> = objects
             .concealed()
             .diff(current, &rendered)

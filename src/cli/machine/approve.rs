@@ -3,7 +3,9 @@
 use super::wait::until_ready;
 use crate::actions::api::find::{find_machine, find_new_machine};
 use crate::actions::api::permission;
-use crate::actions::machine::approval::{self, Approval, ApprovalRequest, Installation, TYPED};
+use crate::actions::machine::approval::{
+    self, Approval, ApprovalRequest, Installation, MIN_TYPED_CHARS,
+};
 use crate::actions::machine::approval::{confirms_fingerprint, fingerprint, hardware_rows};
 use crate::actions::text::rows::{Row, row, visible};
 use crate::actions::text::{WIDTH, ichor_command, lay_out, machine_words};
@@ -339,10 +341,10 @@ impl Dialogue {
         }
         if given.is_none() {
             let question = format!(
-                "\nType the fingerprint that the machine's console shows, at least {TYPED} characters: "
+                "\nType the fingerprint that the machine's console shows, at least {MIN_TYPED_CHARS} characters: "
             );
             let wrong = format!(
-                "these are not the first {TYPED} characters of the fingerprint that Ichor has seen. {OTHER_FINGERPRINT}"
+                "these are not the first {MIN_TYPED_CHARS} characters of the fingerprint that Ichor has seen. {OTHER_FINGERPRINT}"
             );
             let right = |typed: &str| confirms_fingerprint(typed, &approval.fingerprint);
             let ended = self

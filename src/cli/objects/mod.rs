@@ -22,8 +22,8 @@ use crate::actions::text::ichor_command;
 use crate::actions::text::rows::{Row, paragraph};
 use crate::actions::view::overview::{self, Assessed};
 use crate::actions::view::{
-    View, cluster_view, direct_view, failing_service, last_operations, machine_view_with_change,
-    next_with_logs, operation_view, vitals_rows,
+    View, cluster_view, direct_view, failing_service_hint, last_operations,
+    machine_view_with_change, next_with_logs, operation_view, vitals_rows,
 };
 use crate::runtime::{clock, names};
 use ichor_core::Parsed;
@@ -199,7 +199,7 @@ pub async fn show_cluster(args: &ShowClusterArgs) -> anyhow::Result<Outcome> {
         return Ok(Outcome::Done);
     };
     let machines = machines_of(&client, namespace, &cluster.name_any()).await?;
-    let inventory = overview::of_one_cluster(&client, &cluster, &machines).await?;
+    let inventory = overview::inventory_for_cluster(&client, &cluster, &machines).await?;
     let mut view = cluster_view(&cluster, &machines, &inventory, clock::now());
     view.rows
         .extend(Box::pin(outside_git(&client, &cluster)).await);
@@ -232,7 +232,7 @@ pub async fn show_machine(args: &ShowMachineArgs) -> anyhow::Result<Outcome> {
         return Ok(Outcome::Done);
     };
     let name = machine.name_any();
-    let inventory = overview::of_machine(&client, &machine).await?;
+    let inventory = overview::inventory_for_machine(&client, &machine).await?;
     let assessment = inventory.machine(&name, clock::now());
     let mut view = machine_view_with_change(&client, &machine, &inventory).await;
     view.rows.extend(last_operations(&client, &machine).await);
@@ -254,7 +254,7 @@ pub async fn show_machine(args: &ShowMachineArgs) -> anyhow::Result<Outcome> {
                 &machine,
                 &inventory,
                 clock::now(),
-                failing_service(&vitals, &machine_arguments),
+                failing_service_hint(&vitals, &machine_arguments),
             );
         }
         Err(error) => view.rows = vec![paragraph("not shown", &format!("{error:#}"))],
@@ -339,7 +339,7 @@ async fn print_table<K: Assessed + Namespaced>(
     if table.is_empty() {
         return Ok(false);
     }
-    let inventory = overview::of_kind::<K>(client, namespace, selector).await?;
+    let inventory = overview::inventory_for_kind::<K>(client, namespace, selector).await?;
     if format == Format::Table && std::io::stdout().is_terminal() {
         people::arrange::<K>(&mut table, &inventory, clock::now());
     } else {

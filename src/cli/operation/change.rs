@@ -69,7 +69,7 @@ pub async fn resume(args: &ResumeArgs) -> anyhow::Result<Outcome> {
     if State::of(&found) == State::Working
         && found.spec.paused != Some(true)
         && !args.now
-        && let Some(text) = Box::pin(overview::awaited_command(
+        && let Some(text) = Box::pin(overview::awaited_command_hint(
             &client,
             kube.namespace(),
             &found.spec.cluster_ref.name,
@@ -133,7 +133,7 @@ pub async fn confirm_findings(args: &ConfirmArgs) -> anyhow::Result<Outcome> {
         !findings.is_empty(),
         "{} waits for no confirmation. {}",
         resource_name(&found),
-        Box::pin(overview::awaited_command(
+        Box::pin(overview::awaited_command_hint(
             &client,
             &found.namespace().unwrap_or_default(),
             &found.spec.cluster_ref.name

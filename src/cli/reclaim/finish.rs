@@ -40,7 +40,7 @@ pub async fn register(
     let registered = match address.parse::<NodeAddress>() {
         Ok(address) => {
             let registered = register_address(client, namespace, cluster, address);
-            let answer = interrupts.answer(registered).await;
+            let answer = interrupts.await_response(registered).await;
             if let (Err(ActionError::Unanswered), Some(stop)) = (&answer, interrupts.stop()) {
                 let text = format!(
                     "{}; the machine is wiped, but it is not known whether {address} was added to discovery of {cluster}. To add it if it is missing:\n  {}",

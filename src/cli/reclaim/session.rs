@@ -228,7 +228,7 @@ impl Session {
             }
         }
         let confirmed = confirm_reclaim(&self.client, &self.request, &consent);
-        match self.interrupts.answer(confirmed).await {
+        match self.interrupts.await_response(confirmed).await {
             Ok(confirmed) => self.request = confirmed,
             Err(ActionError::Unanswered) => {
                 let word = self.interrupts.stop().map_or("Interrupted", Stop::word);
@@ -243,7 +243,7 @@ impl Session {
                 return Err(error.into());
             }
         }
-        self.follower.note(&self.request);
+        self.follower.mark_seen(&self.request);
         let Some(stop) = self.interrupts.stop() else {
             return Ok(None);
         };

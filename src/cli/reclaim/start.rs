@@ -63,7 +63,7 @@ pub async fn start(
 ) -> anyhow::Result<ControlFlow<Outcome, Started>> {
     let namespace = &args.connect.namespace;
     let started = if let Some(name) = &args.request {
-        let found = reclaim::resume(client, namespace, name);
+        let found = reclaim::read_existing(client, namespace, name);
         interrupts.unless_stopped(found).await.map_err(Into::into)
     } else {
         let wanted = ReclaimRequest {
@@ -92,7 +92,7 @@ pub async fn start(
             return not_created(*failure, unknown, screen, interrupts).map(ControlFlow::Break);
         }
     };
-    if let Some((stored, error)) = started.secret.as_ref().zip(started.not_owned.take()) {
+    if let Some((stored, error)) = started.secret.as_ref().zip(started.set_owner_error.take()) {
         screen.print_last(&[Line::step(Label::Warning, secret::not_owned(stored, error))]);
     }
     let Some(stop) = interrupts.stop() else {

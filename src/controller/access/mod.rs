@@ -10,7 +10,7 @@ use crate::runtime::{clock, duration};
 use ichor_certs::access::{Grant, sign};
 use ichor_core::Notice;
 use ichor_core::cluster::access::{
-    State, endpoints, ignored_role, is_old, notices, report, requester, state,
+    State, block_if_roles_ignored, endpoints, is_old, notices, report, requester, state,
 };
 use ichor_crds::conditions::access as reason;
 use ichor_crds::{TalosAccessRequest, TalosAccessRequestStatus, TalosMachine};
@@ -121,7 +121,7 @@ impl AccessReconciler {
             return Ok(State::Blocked(reason::CLUSTER_NOT_FOUND, message));
         };
         let machines = self.machines.find(&Key::Cluster(name.clone()));
-        if let Some(blocked) = ignored_role(
+        if let Some(blocked) = block_if_roles_ignored(
             spec.role.as_str(),
             machines.iter().map(|machine| machine.object()),
         ) {

@@ -19,8 +19,8 @@ use crate::kit::{Key, Kind, Manager, Next, Reconciler, Store, spec_changed};
 use crate::runtime::clock;
 use ichor_core::Notice;
 use ichor_core::backup::{
-    self, File, Listing, Problem, SNAPSHOTS_MAX, due, expired, is_inside, is_requested,
-    is_taken_by, needs_replacement, note_listing,
+    self, File, Listing, Problem, SNAPSHOTS_MAX, apply_listing, due, expired, is_inside,
+    is_requested, is_taken_by, needs_replacement,
 };
 use ichor_core::operations::is_restoring;
 use ichor_core::operations::steps::Halt;
@@ -359,7 +359,7 @@ impl Backups {
             files: &files,
             cluster_id: cluster_id.as_deref(),
         };
-        note_listing(status, backup, listing, clock::now());
+        apply_listing(status, backup, listing, clock::now());
         Ok(files)
     }
 

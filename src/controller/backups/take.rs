@@ -6,7 +6,7 @@ use crate::access::store::{Store, encrypt};
 use crate::access::{Managed, Source, owner};
 use crate::controller::restored::set_restore_mark;
 use anyhow::{Result, anyhow};
-use ichor_core::backup::{Record, objects_of, record_of};
+use ichor_core::backup::{Record, objects_file_name, record_file_name};
 use ichor_crds::{ActiveSnapshot, Snapshot, TalosEtcdBackup};
 use ichor_machineconfig::Keys;
 use tokio::sync::mpsc;
@@ -41,7 +41,7 @@ impl Backups {
         if let Some(recipients) = recipients {
             let objects = serde_json::to_vec(&self.objects(backup, cluster).await?)?;
             store
-                .write(&objects_of(name), encrypt(&objects, recipients)?)
+                .write(&objects_file_name(name), encrypt(&objects, recipients)?)
                 .await?;
         }
         let (talos_version, kubernetes_version) = source.versions().await;
@@ -51,7 +51,7 @@ impl Backups {
             .impact_of_restore(&cluster.name)
             .await;
         let snapshot = Snapshot {
-            lost_in_restore: impact.map(|impact| impact.for_record()),
+            lost_in_restore: impact.map(|impact| impact.lost_for_snapshot()),
             name: name.clone(),
             taken_at: active.started_at.clone(),
             machine: active.machine.clone(),
@@ -69,7 +69,7 @@ impl Backups {
             encryption: source.encryption_keys().await,
         };
         store
-            .write(&record_of(name), serde_json::to_vec_pretty(&record)?)
+            .write(&record_file_name(name), serde_json::to_vec_pretty(&record)?)
             .await?;
         Ok(record.snapshot)
     }

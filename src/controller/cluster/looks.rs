@@ -8,7 +8,7 @@ use crate::kit::Waker;
 use crate::kit::digest::{Digest, digest};
 use crate::kit::memory::Memory;
 use crate::runtime::clock;
-use ichor_core::cilium::{ControlPlane, Found};
+use ichor_core::cilium::{ControlPlane, PodNetwork};
 use ichor_core::cluster::nodes::NodeList;
 use ichor_core::last_change::trial_record;
 use ichor_core::machines::is_running;
@@ -117,7 +117,7 @@ impl<T: Send + Sync + 'static> BackgroundReads<T> {
                     "the objects of the cluster could not be read"
                 );
             }
-            reads.last.known(&name, |last| {
+            reads.last.with_existing(&name, |last| {
                 // Discard the result if a read for another state has begun meanwhile.
                 if last.state == state {
                     last.updated_at = clock::monotonic();
@@ -181,7 +181,7 @@ pub async fn cilium(
     services: Arc<Services>,
     cluster: String,
     machine: TalosMachine,
-) -> Result<(Found, ControlPlane), String> {
+) -> Result<(PodNetwork, ControlPlane), String> {
     let read = async {
         connect(&services, &cluster, &machine)
             .await?

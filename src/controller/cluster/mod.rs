@@ -17,7 +17,7 @@ use crate::kit::{Key, Kind, Manager, Next, Reconciler, Store, Stored, spec_chang
 use crate::runtime::clock;
 use ichor_core::Notice;
 use ichor_core::backup::wiped::{self, EtcdState};
-use ichor_core::cilium::{self, ControlPlane, Found};
+use ichor_core::cilium::{self, ControlPlane, PodNetwork};
 use ichor_core::cluster::{
     Secrets, add_health, affects_health, notices, report, unmanaged, unmanaged_nodes, versions,
 };
@@ -184,7 +184,7 @@ struct ClusterReconciler {
     storages: Store<TalosStorage>,
     new_operations: Api<TalosOperation>,
     manifests: Arc<BackgroundReads<Vec<ManifestObject>>>,
-    cilium: Arc<BackgroundReads<(Found, ControlPlane)>>,
+    cilium: Arc<BackgroundReads<(PodNetwork, ControlPlane)>>,
     nodes: Arc<BackgroundReads<NodeList>>,
     /// The clusters that this process has seen without an automatic handover, and when it began.
     known: Memory<()>,
@@ -247,7 +247,7 @@ impl ClusterReconciler {
         wiped::report(&mut status, &cluster, &operations, &approved, now);
         blocked::report(&mut status, &cluster, &operations, now);
         let declared = count_declared(&cluster.name_any(), &self.patches, &self.storages);
-        let source = ichor_core::cluster::manifests::source(approved.iter().copied())
+        let source = ichor_core::cluster::manifests::source_machine(approved.iter().copied())
             .filter(|it| is_usable && cluster.is_managed() && is_running(it));
         let seen = source.and_then(|it| self.read_objects(&mut status, &cluster, it, &operations));
         let reads_nodes = is_usable && approved.iter().copied().any(is_running);
@@ -256,7 +256,7 @@ impl ClusterReconciler {
         } else {
             pressure::report(&mut status, &cluster, &[], clock::now());
         }
-        let latest = match reboot_policy::unconfirmed(&cluster, &operations) {
+        let latest = match reboot_policy::missing_operation(&cluster, &operations) {
             Some(name) => self.new_operations.get_opt(name).await?,
             None => None,
         };
@@ -273,7 +273,7 @@ impl ClusterReconciler {
             cilium: seen
                 .as_deref()
                 .map(|it| it.as_ref().map_err(String::as_str)),
-            is_handover_known: self.is_handover_known(&cluster),
+            is_handover_setting_recent: self.is_handover_setting_recent(&cluster),
             now,
         };
         let mut again = Box::pin(self.follow_policies(&facts, &mut status, read_at)).await?;
@@ -287,7 +287,7 @@ impl ClusterReconciler {
         };
         pruned::report(&mut status, &cluster, declared, edits, now);
         if quiet::report(&mut status, &cluster, wait.is_some(), now)
-            || pruned::ends_with_edits(&status, declared)
+            || pruned::expires_when_edits_stop(&status, declared)
         {
             again = again.min(wait.unwrap_or(again));
         }
@@ -347,7 +347,7 @@ impl ClusterReconciler {
         cluster: &TalosCluster,
         source: &TalosMachine,
         operations: &[&TalosOperation],
-    ) -> Option<Arc<Result<(Found, ControlPlane), String>>> {
+    ) -> Option<Arc<Result<(PodNetwork, ControlPlane), String>>> {
         let name = cluster.name_any();
         let services = || Arc::clone(&self.services);
         let ended = operations.iter().filter(|it| is_over(it)).count();
@@ -399,7 +399,7 @@ impl ClusterReconciler {
         };
         pressure::report(status, cluster, &nodes.full, clock::now());
         if cluster.is_managed() && !cluster.spec.bootstrap {
-            let strays = unmanaged::strays(&nodes.identities, machines);
+            let strays = unmanaged::find_nodes(&nodes.identities, machines);
             unmanaged::report(status, cluster, &strays, clock::now());
         }
     }
@@ -416,7 +416,7 @@ impl ClusterReconciler {
     }
 
     /// Whether this process has seen the creation of the cluster, or has seen it without an automatic handover.
-    fn is_handover_known(&self, cluster: &TalosCluster) -> bool {
+    fn is_handover_setting_recent(&self, cluster: &TalosCluster) -> bool {
         let created = cluster.metadata.creation_timestamp.as_ref();
         created.is_some_and(|it| it.0.as_second() >= self.since.as_second())
             || self.known.get(&cluster.name_any()).is_some()

@@ -5,7 +5,7 @@ use crate::access::{AccessRefused, Nodes, OwnNode, node_of};
 use crate::kit::digest::digest;
 use crate::runtime::clock;
 use ichor_core::last_change::reboot_record;
-use ichor_core::machine_reconciler::{Look, cluster_of, uid};
+use ichor_core::machine_reconciler::{NodeReading, cluster_of, uid};
 use ichor_core::machines::{
     Facts, Reading, Report, may_uncordon, node_settings, report_node_failure,
 };
@@ -33,7 +33,11 @@ async fn set_node(context: &Context, facts: &Facts) -> Result<(), AccessRefused>
         _ => None,
     };
     let state = digest((facts.machine.metadata.generation, boot));
-    let last = context.memory.machines.known(uid, |it| it.node).flatten();
+    let last = context
+        .memory
+        .machines
+        .with_existing(uid, |it| it.node)
+        .flatten();
     if last.is_some_and(|last| !last.is_due(state, wanted.is_some(), now)) {
         return Ok(());
     }
@@ -54,12 +58,15 @@ async fn set_node(context: &Context, facts: &Facts) -> Result<(), AccessRefused>
             is_clean
         }
     };
-    let look = Look {
+    let look = NodeReading {
         state,
         at: now,
         is_clean,
     };
-    context.memory.machines.note(uid, |it| it.node = Some(look));
+    context
+        .memory
+        .machines
+        .with_or_default(uid, |it| it.node = Some(look));
     Ok(())
 }
 

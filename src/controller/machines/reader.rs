@@ -167,13 +167,14 @@ impl Reader for Context {
             registration.factory,
             registration.schematic.id()
         );
-        let is_registered =
-            memory.known(uid, |known| known.registered.as_deref() == Some(&key)) == Some(true);
+        let is_registered = memory
+            .with_existing(uid, |known| known.registered.as_deref() == Some(&key))
+            == Some(true);
         if !is_registered {
             let allow_local = self.services.allow_local_addresses;
             let prepared = Factory::prepare(&registration, &version, allow_local).await;
             prepared.map_err(|error| error.to_string())?;
-            memory.note(uid, |known| known.registered = Some(key.into()));
+            memory.with_or_default(uid, |known| known.registered = Some(key.into()));
         }
         Ok(())
     }

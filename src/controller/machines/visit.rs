@@ -130,10 +130,10 @@ async fn running(
     let seen = &read.description;
     let memory = &context.memory.machines;
     let uid = uid(machine);
-    let known = memory.known(uid, |it| it.configuration.clone());
+    let known = memory.with_existing(uid, |it| it.configuration.clone());
     let configuration = read.configuration(known.flatten()).await?;
     if configuration.is_some() {
-        memory.note(uid, |it| it.configuration.clone_from(&configuration));
+        memory.with_or_default(uid, |it| it.configuration.clone_from(&configuration));
     }
     let is_control_plane = [machine.spec.role, seen.role] == [Some(MachineRole::ControlPlane); 2];
     let on_this_boot = machine

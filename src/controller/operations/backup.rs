@@ -2,7 +2,7 @@
 
 use super::context::Context;
 use ichor_core::Next;
-use ichor_core::backup::{Before, before};
+use ichor_core::backup::{SnapshotNeed, snapshot_before_start};
 use ichor_core::operations::{Halt, OperationFacts, Report, halted};
 use std::time::Duration;
 
@@ -19,8 +19,8 @@ pub async fn await_snapshot(
     // [the-store-is-the-truth].
     let mut absent = Vec::new();
     let decision = loop {
-        match before(&facts.operation, &backups, &absent, facts.now) {
-            Before::Taken(backup, name)
+        match snapshot_before_start(&facts.operation, &backups, &absent, facts.now) {
+            SnapshotNeed::Taken(backup, name)
                 if !context.services.snapshots.is_in_store(backup, name).await =>
             {
                 absent.push(name);
@@ -29,8 +29,8 @@ pub async fn await_snapshot(
         }
     };
     Ok(match decision {
-        Before::Nothing => None,
-        Before::Taken(_, name) => {
+        SnapshotNeed::Nothing => None,
+        SnapshotNeed::Taken(_, name) => {
             let mut status = facts.status();
             status.snapshot = Some(name.to_owned());
             Some(Report {
@@ -38,7 +38,7 @@ pub async fn await_snapshot(
                 next: Next::After(Duration::ZERO),
             })
         }
-        Before::Request(backups, wait) => {
+        SnapshotNeed::Request(backups, wait) => {
             for backup in backups {
                 context
                     .services

@@ -3,7 +3,7 @@
 use super::context::Context;
 use crate::kit::{Next, status};
 use crate::runtime::clock;
-use ichor_core::operations::{OperationFacts, Report, answered, removal};
+use ichor_core::operations::{OperationFacts, Report, answered, with_removal_condition};
 use ichor_core::talos::calls::Answer;
 use ichor_crds::{RETRY, TalosMachine, TalosMachineStatus, TalosOperation, TalosOperationStatus};
 use kube::ResourceExt;
@@ -97,7 +97,7 @@ async fn publish(context: &Context, snapshot: &mut OperationFacts, new: TalosOpe
     status::publish(&context.events, &old, new).await;
     let machine = snapshot.machines.first();
     if let Some(machine) = machine
-        && let Some(changed) = removal(machine, new, clock::now())
+        && let Some(changed) = with_removal_condition(machine, new, clock::now())
         && let Some(written) = write_machine(context, machine, changed).await
     {
         snapshot.machines = vec![written];

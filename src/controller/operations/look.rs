@@ -7,7 +7,8 @@ use futures::future::try_join_all;
 use ichor_core::Parsed;
 use ichor_core::operations::shutdown::{Deadline, is_superseded};
 use ichor_core::operations::{
-    Halt, Kind, OperationFacts, Request, known_since, needed, replans, wait_for_pause, wipe,
+    Halt, Kind, OperationFacts, Request, known_since, machines_to_read, replans, wait_for_pause,
+    wipe,
 };
 use ichor_core::overview::LEADER_LEASE;
 use ichor_crds::{FIRST_LED_AT, TalosCluster, TalosMachine, TalosOperation, TalosOperationStatus};
@@ -112,7 +113,7 @@ async fn machines(
         let complete = all.iter().filter(|it| it.is_complete());
         return Ok(complete.map(|it| TalosMachine::clone(it)).collect());
     }
-    let Some(names) = needed(operation) else {
+    let Some(names) = machines_to_read(operation) else {
         let of_cluster = format!("spec.clusterRef.name={}", operation.spec.cluster_ref.name);
         // One that cannot be decoded completely is stopped, too.
         let readable = |machine: Parsed<TalosMachine>| Some(TalosMachine::clone(&machine));

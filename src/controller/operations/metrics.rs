@@ -114,7 +114,7 @@ impl OperationMetrics {
         self.unconfirmed.set(gauge(unconfirmed.count()));
         let delayed = operations.iter().filter(|one| {
             one.status.as_ref().and_then(paused_since).is_some()
-                && (!is_scheduled(one) || pull::is_awaited(one))
+                && (!is_scheduled(one) || pull::only_awaits_retry(one))
         });
         self.delayed.set(gauge(delayed.count()));
         let longest = |since: fn(&TalosOperationStatus) -> Option<Timestamp>| {

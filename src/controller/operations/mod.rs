@@ -90,7 +90,7 @@ pub fn add(args: &Args, metrics: &Metrics, manager: &mut Manager, services: &Arc
     let failed = all.clone();
     manager.wake_on::<TalosMachine>(&waker, late_return::may_have_returned, move |machine| {
         let mut own = failed.all();
-        own.retain(|operation| late_return::is_awaited(operation, machine));
+        own.retain(|operation| late_return::has_returned_late(operation, machine));
         own.iter().map(|operation| operation.name_any()).collect()
     });
     // The cluster may have been paused.

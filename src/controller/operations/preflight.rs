@@ -62,7 +62,7 @@ pub async fn check(
         };
         readings.capacity = readings
             .capacity
-            .map(|capacity| machines.without_off(name, capacity));
+            .map(|capacity| machines.without_powered_off(name, capacity));
         let guards = async {
             machines
                 .administrator(name, None)

@@ -16,13 +16,13 @@ use futures::StreamExt as _;
 use futures::future::{join_all, try_join_all};
 use futures::stream::FuturesUnordered;
 use ichor_core::cluster::disruption::Transition as _;
-use ichor_core::operations::beside::{awaited_change, contender};
+use ichor_core::operations::beside::{awaited_change, pending_control_plane_task};
 use ichor_core::operations::preflight::needs_preflight;
 use ichor_core::operations::queue::older_rollout;
 use ichor_core::operations::steps::{Lock, Progress, State, StepError, Task, Wait, pull};
 use ichor_core::operations::{
     Halt, Kind, OperationFacts, Plan, Report, Request, Start, Turn, conclude, halted, may_act_on,
-    moved, next, without_removal, worked_on,
+    next, with_new_address, without_removal_condition, worked_on,
 };
 use ichor_core::{OperationExt as _, Parsed};
 use ichor_crds::{MachineOperationPhase, TalosOperation};
@@ -112,7 +112,7 @@ async fn check_before_batch(
     }
     // A repeated image pull skips the remaining checks, which run once the pull has succeeded.
     // Taking a snapshot for each attempt would push the older snapshots out of the store.
-    if !tasks.is_empty() && tasks.iter().all(|task| pull::is_repeated(&task.entry)) {
+    if !tasks.is_empty() && tasks.iter().all(|task| pull::awaits_retry(&task.entry)) {
         return Ok(None);
     }
     if let Some(report) = super::storage::await_storage(context, facts, tasks).await {
@@ -145,7 +145,7 @@ async fn wait_for_other_control_plane(
     facts: &OperationFacts,
     tasks: &[Task],
 ) -> Result<Option<Wait>, kube::Error> {
-    let Some(task) = contender(&facts.operation, tasks) else {
+    let Some(task) = pending_control_plane_task(&facts.operation, tasks) else {
         return Ok(None);
     };
     let cluster = facts.operation.spec.cluster_ref.name.clone();
@@ -221,9 +221,14 @@ async fn run_steps(
             lock => lock.as_ref().ok().and_then(Option::as_ref),
         };
         let result = Box::pin(context.runner(operation).step(&mut task, lock)).await;
-        let progress = task.settle(result)?;
+        let progress = task.progress_from_result(result)?;
         if let State::Moved(address) = progress.state {
-            write_machine(context, &task.machine, moved(&task.machine, address)).await;
+            write_machine(
+                context,
+                &task.machine,
+                with_new_address(&task.machine, address),
+            )
+            .await;
         }
         anyhow::Ok(progress)
     };
@@ -287,7 +292,7 @@ pub async fn clean_up_deleted(context: &Context, operation: &TalosOperation) {
                 "took back the cordon of a deleted operation"
             );
         }
-        if let Some(changed) = without_removal(&machine, operation) {
+        if let Some(changed) = without_removal_condition(&machine, operation) {
             write_machine(context, &machine, changed).await;
         }
     }

@@ -29,7 +29,8 @@ pub async fn await_storage(
         Some(baseline) => {
             if is_enabled {
                 let problems_now = runner.storage_problems(storage::returned_at(&status)).await;
-                if let Some(wait) = storage::worse(baseline, problems_now, &accepted(facts)) {
+                if let Some(wait) = storage::wait_if_worse(baseline, problems_now, &accepted(facts))
+                {
                     return Some(report_wait(wait));
                 }
             }
@@ -42,7 +43,8 @@ pub async fn await_storage(
             match runner.storage_problems(None).await {
                 Ok(problems) => status.storage_baseline = Some(problems),
                 Err(why) if tasks.iter().any(Task::needs_kubernetes) => {
-                    return storage::worse(&[], Err(why), &accepted(facts)).map(report_wait);
+                    return storage::wait_if_worse(&[], Err(why), &accepted(facts))
+                        .map(report_wait);
                 }
                 // Go on without a baseline, because a reboot without a drain may be the way to
                 // repair the Kubernetes API.

@@ -134,7 +134,7 @@ impl Runner<'_> {
             FactoryError::Refused { .. } => Halt::Fail(error.to_string()),
         };
         let allow_local = self.services.allow_local_addresses;
-        let checks = pull.checked.iter().map(|schematic| {
+        let checks = pull.schematics_to_check.iter().map(|schematic| {
             Factory::check_schematic_if_reachable(schematic, &pull.version, allow_local)
         });
         try_join_all(checks).await.map_err(halt)?;
@@ -142,7 +142,7 @@ impl Runner<'_> {
             let prepared = Factory::prepare(registration, &pull.version, allow_local).await;
             prepared.map_err(halt)?;
         }
-        pull.fresh.pull(&pull.image, pull.has_lifecycle).await
+        pull.fresh.pull(&pull.image, pull.uses_lifecycle_api).await
     }
 
     /// Applies the manifests to the cluster. Returns a summary of the changes, if there were any.
@@ -156,7 +156,8 @@ impl Runner<'_> {
         let outcome = async { access.await?.manifests(manifests, mode).await }.await;
         let outcome =
             outcome.map_err(|refused| Halt::wait(KUBERNETES_UNAVAILABLE, refused.to_string()))?;
-        manifests::result(&outcome.objects, &outcome.rejected, &outcome.skipped).map_err(Halt::Fail)
+        manifests::summarize_apply(&outcome.objects, &outcome.rejected, &outcome.skipped)
+            .map_err(Halt::Fail)
     }
 
     /// Carries out one action of an etcd restore. An upload uses the verified copy of the snapshot.
@@ -190,7 +191,7 @@ async fn await_pull(
     then: Then<Result<(), Halt>, Fresh>,
     attempt: impl Future<Output = Result<(), Halt>>,
 ) -> Progress<Fresh> {
-    let result = match pull::limit(task) {
+    let result = match pull::first_attempt_limit(task) {
         Some((limit, timeout_error)) => tokio::time::timeout(limit, attempt)
             .await
             .unwrap_or(Err(timeout_error)),

@@ -74,8 +74,8 @@ impl<'a> Runner<'a> {
     async fn window_or_health_wait(&self, facts: &OperationFacts) -> Option<Wait> {
         let cluster = facts.cluster.as_ref()?;
         let failed_checks = &self.services.failed_checks;
-        let windows = window::binding(cluster, &facts.operation.spec);
-        let closed_window = || window::closed(windows, clock::now());
+        let windows = window::applicable(cluster, &facts.operation.spec);
+        let closed_window = || window::wait_if_closed(windows, clock::now());
         if closed_window().is_some() || cluster.spec.health_checks.is_empty() {
             return closed_window();
         }

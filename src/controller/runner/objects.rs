@@ -37,11 +37,14 @@ impl Runner<'_> {
             let (nodes, node) = self.own_node(&task.machine, name, lock).await?;
             let node = node.on_boot(boot_id);
             let capacity = Box::pin(nodes.capacity(this_node.len())).await?;
-            let capacity = self.services.machines.without_off(self.cluster, capacity);
+            let capacity = self
+                .services
+                .machines
+                .without_powered_off(self.cluster, capacity);
             // The only Node of a cluster has nowhere to send its Pods. Before a reboot, evict only
             // the Pods with CSI volumes, so that the volumes are unmounted while their drivers
             // still run.
-            if task.reboots() && !capacity.has_any_beside(&this_node) {
+            if task.reboots() && !capacity.has_any_outside(&this_node) {
                 let administrator = self
                     .services
                     .machines
@@ -50,7 +53,7 @@ impl Runner<'_> {
                 settings.only_claims = Some(Box::pin(administrator.csi_claims()).await?);
             }
             let lacks_room =
-                !capacity.has_room_beside(&this_node) && settings.only_claims.is_none();
+                !capacity.has_room_outside(&this_node) && settings.only_claims.is_none();
             // A drain that waits instead of failing, such as one of the reboot policy, is retried
             // automatically. Each retry would evict the Pods again, although no other Node can run
             // them. So after the time limit, leave the Node uncordoned until another Node has room.
@@ -114,7 +117,7 @@ impl Runner<'_> {
             return false;
         };
         let capacity = Box::pin(nodes.capacity(1)).await;
-        capacity.is_ok_and(|capacity| !capacity.has_room_beside(&[name]))
+        capacity.is_ok_and(|capacity| !capacity.has_room_outside(&[name]))
             && nodes.uncordon(&node).await.is_ok()
     }
 

@@ -40,7 +40,7 @@ impl Runner<'_> {
         }
         let wipe = Wipe::of(&name, Fate::Abrupt);
         let impact = Box::pin(machines.impact(self.cluster, &wipe)).await;
-        if impact.is_none_or(|impact| impact.has_replicas) {
+        if impact.is_none_or(|impact| impact.removes_replicas) {
             return Some(instructions);
         }
         Some(format!(

@@ -125,7 +125,7 @@ impl UpsReconciler {
             cluster,
             policy,
             operations: &operations.collect::<Vec<_>>(),
-            patience: self.args.ups_silence,
+            silence_limit: self.args.ups_silence,
             now: clock::now(),
         };
         let mut refusal = None;

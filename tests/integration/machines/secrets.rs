@@ -100,7 +100,7 @@ async fn check_outputs(cluster: &NewCluster, machine: &str) -> Result<()> {
     let (_, metrics) = ground.controller.get("/metrics").await?;
     let machine = cluster.machines.get(machine).await?;
     let admin = ground.plane.client().await?;
-    let state = ichor::actions::view::overview::of_machine(&admin, &machine).await?;
+    let state = ichor::actions::view::overview::inventory_for_machine(&admin, &machine).await?;
     let shown = machine_view_with_change(&admin, &machine, &state).await;
     let shown = shown.lines().join("\n");
     for (place, text) in [

@@ -19,7 +19,7 @@ pub(crate) const HANDED_OVER: &str = "ichor.maesh.dev/handed-over";
 /// Returns the managed fields of an object after Ichor has given up the fields that a tool or
 /// kubectl applies. Returns `None` if the managed fields do not change.
 pub(crate) fn handed_over(request: &Request<'_>, object: &Stored<'_>) -> Option<Value> {
-    if !fields::takes_over(&request.field_manager) {
+    if !fields::yields_to(&request.field_manager) {
         return None;
     }
     let mut entries = object.managed_fields();

@@ -42,7 +42,7 @@ impl Sources {
         let machines = self.machines.iter().map(|stored| stored.object());
         let patches = self.patches.iter().map(|stored| stored.object());
         let storages = self.storages.iter().map(|stored| stored.object());
-        Fleet::new(cluster, machines, patches, storages).limited(WORK_BUDGET)
+        Fleet::new(cluster, machines, patches, storages).with_work_budget(WORK_BUDGET)
     }
 }
 

@@ -76,8 +76,8 @@ pub(crate) fn update_hold(facts: &Facts, settings: &Settings) -> Option<Hold> {
 /// Whether `update` would bring back a part of the `failed` change that the objects still declare,
 /// but the machine no longer runs.
 fn would_resend(failed: &Content, update: &Update) -> bool {
-    let still_declared = failed.rest_in(&update.rendered);
-    still_declared.comes_with(update)
+    let still_declared = failed.parts_still_in(&update.rendered);
+    still_declared.is_newly_delivered_by(update)
 }
 
 /// Holds a first configuration that has a part of a failed change. The machine's own last change
@@ -121,7 +121,8 @@ pub(crate) fn has_staged_outdated_failure(facts: &Facts, update: &Update) -> boo
     ChangeState::of(&facts.machine) == ChangeState::Staged
         && arrival(facts) == Arrival::Pending
         && boot_blocker(&facts.machine, unsettled_others(facts)).is_some()
-        && unproven_content(&facts.machine).is_some_and(|staged| !staged.is_in(&update.rendered))
+        && unproven_content(&facts.machine)
+            .is_some_and(|staged| !staged.is_fully_in(&update.rendered))
 }
 
 /// Sets or removes the condition `UnsafeToReboot`, which marks a machine that has staged a failed
@@ -196,14 +197,16 @@ fn failed_change_blocker(
     };
     let failed = unproven_content(other)?;
     let would_get = match delivery {
-        Delivery::Update(update, _) => failed.comes_with(update),
-        Delivery::First(rendered) => failed.reaches(rendered, machine.spec.role == other.spec.role),
+        Delivery::Update(update, _) => failed.is_newly_delivered_by(update),
+        Delivery::First(rendered) => {
+            failed.is_partly_in_first_config(rendered, machine.spec.role == other.spec.role)
+        }
         Delivery::Boot(staged) => failed.overlaps(staged),
     };
     // The message names only the parts that the objects still have.
     let rest = match delivery {
-        Delivery::Update(update, _) if failed.remains_in(&update.rendered) => {
-            failed.rest_in(&update.rendered)
+        Delivery::Update(update, _) if failed.is_partly_in(&update.rendered) => {
+            failed.parts_still_in(&update.rendered)
         }
         Delivery::Update(..) | Delivery::First(_) | Delivery::Boot(_) => failed,
     };
@@ -273,7 +276,7 @@ fn inherited_trial_blocker(delivery: &Delivery<'_>, other: &TalosMachine) -> Opt
     else {
         return None;
     };
-    (recorded == update.old_id(objects)).then(|| Blocker {
+    (recorded == update.legacy_id(objects)).then(|| Blocker {
         reason: reason::CLUSTER_TRANSITIONING,
         cause: format!(
             "machine {} has not been ready since it got the same change",

@@ -118,9 +118,9 @@ fn choose_transition(
         let declared = seen.declared?;
         Some(
             if last.record.verdict() == Some(&Verdict::CorrectedInPart) {
-                change.content.is_in(declared)
+                change.content.is_fully_in(declared)
             } else {
-                change.content.remains_in(declared)
+                change.content.is_partly_in(declared)
             },
         )
     };
@@ -201,8 +201,11 @@ fn has_recovered(
     let content = &change.content;
     last.state().failure().is_some()
         && seen.needs_reboot
-        && content.remains_in(&update.rendered)
-        && (has_staged_edit(last, seen) || !content.rest_in(&update.rendered).comes_with(update))
+        && content.is_partly_in(&update.rendered)
+        && (has_staged_edit(last, seen)
+            || !content
+                .parts_still_in(&update.rendered)
+                .is_newly_delivered_by(update))
         && has_stayed_healthy(seen, trial, settle)
 }
 
@@ -279,11 +282,13 @@ fn is_undone(
     seen: &Observation<'_>,
 ) -> bool {
     let content = &change.content;
-    let lacks_part = content.rest_in(&update.rendered).comes_with(update);
+    let lacks_part = content
+        .parts_still_in(&update.rendered)
+        .is_newly_delivered_by(update);
     // Ichor has applied this very render, so every difference comes from somebody else.
     let was_edited = change.is_undone || seen.applied_hash == Some(update.rendered.hash());
     let differs = lacks_part
-        || (was_edited && content.shares_section(update) && content.is_in(&update.rendered));
+        || (was_edited && content.shares_section(update) && content.is_fully_in(&update.rendered));
     differs
         && seen.contact.arrival(Some(change)) == Arrival::Arrived
         && !has_staged_edit(last, seen)

@@ -8,7 +8,7 @@ use super::blame::{has_staged_edit, has_stayed_healthy, is_broken, is_down};
 use super::contact::Arrival;
 use super::judge::judge;
 use super::observation::Observation;
-use crate::common::time::as_stored;
+use crate::common::time::truncate_to_seconds;
 use crate::config::configuration::Update;
 use crate::last_change::{Content, Failure, LastChange, Record, Stated, Unproven, Verdict};
 use crate::machines::Trial;
@@ -166,13 +166,13 @@ impl Sending<'_> {
         }
         let rendered = &self.update.rendered;
         let is_down = is_down(&self.seen.contact, self.trial);
-        let keeps_earlier_part = self.earlier.remains_in(rendered);
+        let keeps_earlier_part = self.earlier.is_partly_in(rendered);
         match self.failure {
             None if !is_broken(self.last, self.seen, self.trial) => Relation::New,
-            Some(Failure::Undone) if !self.earlier.is_in(rendered) => {
+            Some(Failure::Undone) if !self.earlier.is_fully_in(rendered) => {
                 // The undone parts may have been harmless, and the parts that still run may be the
                 // cause. A new trial would not keep other machines from staging those.
-                let rest = self.earlier.rest_in(rendered);
+                let rest = self.earlier.parts_still_in(rendered);
                 let runs_some_part = rest.missing_before(self.update) != rest;
                 if self.mode == Mode::Apply && runs_some_part && is_down {
                     Relation::BesideFailure
@@ -189,7 +189,9 @@ impl Sending<'_> {
             None if keeps_earlier_part && has_staged_edit(self.last, self.seen) => {
                 Relation::BesideFailure
             }
-            None | Some(_) if keeps_earlier_part && !self.earlier.comes_with(self.update) => {
+            None | Some(_)
+                if keeps_earlier_part && !self.earlier.is_newly_delivered_by(self.update) =>
+            {
                 Relation::BesideFailure
             }
             None | Some(_) => Relation::Correction,
@@ -270,7 +272,10 @@ impl Sending<'_> {
     }
 
     fn correction(&self) -> Sent {
-        let content = self.earlier.followed_by(self.update).within(&self.earlier);
+        let content = self
+            .earlier
+            .followed_by(self.update)
+            .limited_to_sections_of(&self.earlier);
         if content.is_empty() {
             return self.revert(SendTransition::RevertOfFailure, Some(Verdict::Corrected));
         }
@@ -319,7 +324,7 @@ impl Sending<'_> {
     fn change_after_response(&self, content: Content) -> Unproven {
         let mut change = Unproven {
             content,
-            recorded_at: Some(as_stored(self.seen.stamp.now)),
+            recorded_at: Some(truncate_to_seconds(self.seen.stamp.now)),
             staged_on: None,
             replaces: None,
             is_undone: false,
@@ -343,7 +348,7 @@ impl Sending<'_> {
     /// replaces, because a lost call would otherwise look like a repair by hand.
     fn change_before_response(&self, change: &Unproven) -> Unproven {
         let mut change = change.clone();
-        if self.mode == Mode::Apply && change.content.comes_with(self.update) {
+        if self.mode == Mode::Apply && change.content.is_newly_delivered_by(self.update) {
             change.replaces = self.seen.contact.revision().map(str::to_owned);
         }
         change

@@ -40,9 +40,9 @@ pub(super) fn describe_failure(
         .unproven()
         .map_or(Content::NOTHING, |change| change.content.clone());
     if let Some(declared) = declared
-        && failed.remains_in(declared)
+        && failed.is_partly_in(declared)
     {
-        failed = failed.rest_in(declared);
+        failed = failed.parts_still_in(declared);
     }
     let outcome = match (failure, cause) {
         (Failure::Undone, None) => "it was undone".to_owned(),

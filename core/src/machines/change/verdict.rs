@@ -49,7 +49,7 @@ pub(crate) fn repeats_undone(facts: &Facts, update: &Update) -> bool {
     };
     // After a staged edit, the record may have two values for one setting. While the objects have
     // one of these values, the absence of the other must not look like a further edit.
-    let rest = content.rest_in(&update.rendered);
+    let rest = content.parts_still_in(&update.rendered);
     let content = content.with_edits(&update.rendered, |part| {
         rest.parts().iter().any(|kept| kept.place == part.place)
     });
@@ -64,8 +64,10 @@ pub(crate) fn repeats_undone(facts: &Facts, update: &Update) -> bool {
         .edited_paths(&update.rendered)
         .iter()
         .any(|path| is_tried(path) || !is_only_control_plane(facts));
-    let repeats_part = content.rest_in(&update.rendered).comes_with(update);
-    content.is_in(&update.rendered) || (repeats_part && !(is_edited && has_trial))
+    let repeats_part = content
+        .parts_still_in(&update.rendered)
+        .is_newly_delivered_by(update);
+    content.is_fully_in(&update.rendered) || (repeats_part && !(is_edited && has_trial))
 }
 
 /// Whether somebody else has saved a configuration for the next boot of a machine that runs an

@@ -2,7 +2,7 @@
 //! may send the call [at-most-once].
 
 use crate::Recorded;
-use crate::common::time::as_stored;
+use crate::common::time::truncate_to_seconds;
 use crate::config::configuration::Rendered;
 use crate::last_change::{LastChange, Record};
 use crate::machines::facts::Facts;
@@ -57,7 +57,7 @@ impl<M> ConfigurationPlan<M> {
             machine,
             boot,
             record,
-            now: as_stored(now),
+            now: truncate_to_seconds(now),
         }
     }
 
@@ -160,7 +160,7 @@ impl<C> BootstrapPlan<C> {
         let record = BootstrapRecord {
             machine: facts.machine.name_any(),
             boot_id: facts.running().and_then(|seen| seen.boot_id.clone()),
-            recorded_at: Some(Time(as_stored(facts.now))),
+            recorded_at: Some(Time(truncate_to_seconds(facts.now))),
             accepted_at: None,
             completed_at: None,
         };

@@ -1,7 +1,7 @@
 //! Finds values that must be unique but are shared by two approved machines [unique-approved-machines]. As in admission, each machine's spec is
 //! compared with the other's spec, address and Kubernetes Node.
 
-use crate::talos::address::{declared, found_at};
+use crate::talos::address::{declared, dialed_address};
 use crate::talos::membership::is_configured;
 use ichor_crds::{NodeAddress, TalosMachine, node_name};
 
@@ -38,7 +38,7 @@ pub(crate) fn named_node(machine: &TalosMachine) -> Option<String> {
 
 /// Returns an address that is in the specs of both machines. With `observed`, the observed address of `other` is compared too.
 fn taken_address(one: &TalosMachine, other: &TalosMachine, observed: bool) -> Option<NodeAddress> {
-    let found = found_at(other).filter(|_| observed);
+    let found = dialed_address(other).filter(|_| observed);
     let theirs: Vec<_> = declared(other).chain(found).collect();
     declared(one).find(|address| theirs.contains(address))
 }

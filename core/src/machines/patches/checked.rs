@@ -29,7 +29,7 @@ where
     /// Returns the first configuration of a machine, and its addresses.
     pub fn first(&self, objects: &Objects) -> Result<(Rendered, Vec<Claim>), String> {
         let first = objects
-            .first(self.secrets)
+            .render_first_with_claims(self.secrets)
             .map_err(|error| error.to_string())?;
         self.check_hostname(objects, None)?;
         repeats::check(objects, None, self.secrets)?;
@@ -57,7 +57,9 @@ where
             .clone()
             .map(|patch| &patch.spec)
             .filter(|spec| spec.cluster_ref.name == cluster);
-        if let Some(why) = patch_text::awaited(&objects.cluster.spec, specs, current) {
+        if let Some(why) =
+            patch_text::wait_for_contract_patches(&objects.cluster.spec, specs, current)
+        {
             return Err(why);
         }
         if !update.differences.is_empty() {

@@ -3,7 +3,7 @@
 use super::undone::sent;
 use super::upkeep::{ENV, SYSCTL, joined, member, outcome};
 use super::*;
-use crate::operations::beside::{awaited_change, contender, operation_on};
+use crate::operations::beside::{awaited_change, operation_on, pending_control_plane_task};
 use crate::operations::{self, OperationFacts};
 use crate::talos::health::ApiServer;
 use ichor_crds::{OperationKind, TalosOperation, TrialRecord};
@@ -114,7 +114,8 @@ fn waits(request: &Value, first: &TalosMachine) -> bool {
     let operations::Turn::Continue(tasks) = operations::next(&facts, &settings) else {
         panic!("no task for {request}");
     };
-    contender(&facts.operation, &tasks).is_some_and(|task| awaited_change(task, [first]).is_some())
+    pending_control_plane_task(&facts.operation, &tasks)
+        .is_some_and(|task| awaited_change(task, [first]).is_some())
 }
 
 #[test]

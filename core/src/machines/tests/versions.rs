@@ -124,7 +124,8 @@ fn a_limited_role_is_not_signed_while_a_machine_ignores_roles() {
         seen.configuration.get_or_insert_default().lacks_rbac =
             crate::cluster::access::lacks_rbac(&config);
         facts.machine.status = Some(reported(&facts).status);
-        let blocked = crate::cluster::access::ignored_role(role, [&facts.machine].into_iter());
+        let blocked =
+            crate::cluster::access::block_if_roles_ignored(role, [&facts.machine].into_iter());
         assert_eq!(blocked.is_some(), is_blocked, "{features} {version} {role}");
     }
 }

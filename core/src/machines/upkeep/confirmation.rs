@@ -7,7 +7,7 @@
 //! see the tried configuration, and even a dry run would cancel the rollback.
 
 use crate::Next;
-use crate::common::time::{as_stored, elapsed};
+use crate::common::time::{elapsed, truncate_to_seconds};
 use crate::config::configuration::Update;
 use crate::last_change::{ChangeState, Failure, LastChange, has_failed_try, try_record};
 use crate::machines::change::defects::{Usability, may_keep_old_pods, usability, write_defects};
@@ -84,7 +84,7 @@ pub(super) fn begin_try(
     mut report: Report,
     settings: &Settings,
 ) -> (TalosMachineStatus, Report) {
-    let now = as_stored(facts.now);
+    let now = truncate_to_seconds(facts.now);
     // `Some(false)` marks a try of the only control plane that changes just its kubelet.
     let api_server = if risks_only_api_server(facts, update) {
         Some(true)
@@ -214,7 +214,7 @@ pub(in crate::machines) fn confirm<C>(
         reason::APPLIED
     };
     status.applied_hash = Some(hash.clone());
-    status.applied_at = Some(Time(as_stored(now)));
+    status.applied_at = Some(Time(truncate_to_seconds(now)));
     LastChange::edit(&mut status, |last| {
         last.tried = None;
         unstage(last);

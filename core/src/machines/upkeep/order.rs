@@ -53,7 +53,7 @@ pub(super) fn turn(facts: &Facts, update: &Update, settings: &Settings) -> Turn 
         was_ready: seen.is_some_and(|seen| seen.health.is_good()),
         endpoint_worked: endpoint.is_some_and(|probe| probe.answer == Answer::Ready),
         change: update.id(),
-        marks: update.marks().take(MARKS_MAX).collect(),
+        marks: update.part_digests().take(MARKS_MAX).collect(),
         rank: rank(facts, update),
         alone: facts.is_control_plane(),
         // A repair does not wait for other machines. Working etcd members must still change one at
@@ -90,7 +90,10 @@ fn rank(facts: &Facts, update: &Update) -> Rank {
     let is_correction = update.differences.is_empty()
         || ChangeState::of(&facts.machine).is_judged()
         || unproven.any(|change| {
-            change.is_touched_by(update) && !change.rest_in(&update.rendered).comes_with(update)
+            change.is_touched_by(update)
+                && !change
+                    .parts_still_in(&update.rendered)
+                    .is_newly_delivered_by(update)
         });
     if is_correction || facts.requests.restore_awaits_endpoint {
         return Rank::First;

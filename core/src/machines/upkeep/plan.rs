@@ -7,7 +7,7 @@ use super::reboot::{awaited_reboot_hold, is_automatic};
 use super::rollout::{Rollout, Turn};
 use super::rules::{Step, converged, gives_way, step};
 use crate::Next;
-use crate::common::time::as_stored;
+use crate::common::time::truncate_to_seconds;
 use crate::config::configuration::{Rendered, Update};
 use crate::last_change::LastChange;
 use crate::machines::change::contact::{Arrival, arrival};
@@ -127,7 +127,7 @@ pub(in crate::machines) fn decide<C>(
             let mut report = report(facts, health, runs, settings);
             // From now on, a difference is a change, and not a patch that a restore has yet to bring [accept-risky-changes] [corrections-wait].
             if converged(facts).is_some() {
-                let now = Time(as_stored(facts.now));
+                let now = Time(truncate_to_seconds(facts.now));
                 report.status.matched_at.get_or_insert(now);
             }
             if runs {
@@ -158,11 +158,14 @@ fn apply<C>(
     let hash = update.rendered.hash();
     let has_drifted = status.applied_hash.as_deref() == Some(hash);
     status.applied_hash = Some(hash.to_owned());
-    status.applied_at = Some(Time(as_stored(facts.now)));
+    status.applied_at = Some(Time(truncate_to_seconds(facts.now)));
     LastChange::edit(status, unstage);
     let announced = record_update(status, facts, update, Mode::Apply, settings);
     let (machine, now) = (&facts.machine, facts.now);
-    if health.is_none() && unhealthy(facts, settings).is_none() && !update.differences.is_empty() {
+    if health.is_none()
+        && unhealthy_hold(facts, settings).is_none()
+        && !update.differences.is_empty()
+    {
         let (reason, what) = if has_drifted {
             (reason::DRIFT_CORRECTED, "settings were corrected")
         } else {

@@ -358,8 +358,10 @@ fn unchecked(upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
 fn unread_boot(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
     let update = upkeep.update()?;
     let may_be_undone = arrival(facts) == Arrival::Unknown
-        && unproven_content(&facts.machine)
-            .is_some_and(|last| last.rest_in(&update.rendered).comes_with(update));
+        && unproven_content(&facts.machine).is_some_and(|last| {
+            last.parts_still_in(&update.rendered)
+                .is_newly_delivered_by(update)
+        });
     let cannot_stage = facts.running()?.boot_id.is_none() && upkeep.effect() == Effect::Reboot;
     let text = "Ichor cannot read the boot ID of the machine, so it does not change the machine";
     (may_be_undone || cannot_stage)
@@ -378,7 +380,7 @@ fn own_trial(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold
         && matches!(facts.trial, Trial::Watched(_))
         && (arrival(facts) == Arrival::Arrived
             || ChangeState::of(&facts.machine) == ChangeState::Unanswered)
-        && last.remains_in(&update.rendered);
+        && last.is_partly_in(&update.rendered);
     let text = "the machine must stay healthy with its last change before it gets the next one";
     waits.then(|| Hold::time(reason::CLUSTER_TRANSITIONING, text, settings.watch))
 }

@@ -112,7 +112,7 @@ impl Planner for Stage<'_> {
         // An upgrade that lets old kubelets catch up leaves machines with a newer minor release
         // alone.
         let is_due = |machine: &TalosMachine| {
-            !Running::of(machine).is_beyond(Product::Kubernetes, &self.block.version)
+            !Running::of(machine).has_newer_minor(Product::Kubernetes, &self.block.version)
         };
         let all = || rollout::batches(cluster, self.block.max_unavailable, is_due);
         match self.work {

@@ -86,7 +86,7 @@ impl Planner for OneMachine<'_> {
             ),
             NodeAction::Remove => describe_removal(name, &entry, self.terms().is_gone),
         };
-        let volumes = volumes::result(&entry).unwrap_or_default();
+        let volumes = volumes::describe_losses(&entry).unwrap_or_default();
         let note = entry.message.map(|message| format!(". {message}"));
         format!("{result}{volumes}{}", note.unwrap_or_default())
     }

@@ -116,7 +116,7 @@ impl Planner for Stage<'_> {
             &old,
             self.terms().is_gone,
         );
-        let volumes = volumes::result(&old).unwrap_or_default();
+        let volumes = volumes::describe_losses(&old).unwrap_or_default();
         let note = old.message.map(|message| format!(". {message}"));
         format!(
             "{} has joined, and {removed}{volumes}{}",

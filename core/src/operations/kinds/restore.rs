@@ -130,8 +130,11 @@ impl Planner for Stage<'_> {
         match self.work {
             Work::Check => vec![Step::CheckSnapshot(CheckSnapshot { restore })],
             Work::Wipe | Work::WipeAgain => {
-                let is_second = self.work == Work::WipeAgain;
-                vec![Step::WipeEtcd(WipeEtcd { restore, is_second })]
+                let is_second_round = self.work == Work::WipeAgain;
+                vec![Step::WipeEtcd(WipeEtcd {
+                    restore,
+                    is_second_round,
+                })]
             }
             Work::Recover => vec![
                 Step::UploadSnapshot(UploadSnapshot { restore }),
@@ -147,7 +150,7 @@ impl Planner for Stage<'_> {
     fn result(&self, machines: &[MachineOperationStatus], _: Option<&str>) -> String {
         let lost = machines
             .iter()
-            .find_map(volumes::result)
+            .find_map(volumes::describe_losses)
             .unwrap_or_default();
         rollout::with_notes(
             format!("etcd is restored from {}{lost}", self.block.snapshot),

@@ -4,7 +4,7 @@
 use super::Cluster;
 use super::canary::runs_ichor;
 use crate::MachineExt as _;
-use crate::cluster::manifests::source;
+use crate::cluster::manifests::source_machine;
 use crate::common::text::listed;
 use crate::talos::membership::is_powered_off;
 use ichor_crds::{
@@ -61,7 +61,7 @@ pub(super) fn one_control_plane<'a>(cluster: &Cluster<'a>) -> Vec<Vec<&'a TalosM
         .iter()
         .copied()
         .filter(|machine| machine.is_control_plane());
-    source(control_planes)
+    source_machine(control_planes)
         .map(|machine| vec![machine])
         .into_iter()
         .collect()

@@ -36,7 +36,7 @@ impl Planner for &TalosUpgrade {
             } else {
                 false
             };
-            let is_beyond = Running::of(machine).is_beyond(Product::Talos, &self.version);
+            let is_beyond = Running::of(machine).has_newer_minor(Product::Talos, &self.version);
             !is_reached && (!is_beyond || self.downgrade == Some(true))
         })
     }
@@ -62,7 +62,7 @@ impl Planner for &TalosUpgrade {
 
     fn terms(&self) -> Terms {
         Terms {
-            may_go_back: self.downgrade == Some(true),
+            may_downgrade: self.downgrade == Some(true),
             ..Terms::default()
         }
     }

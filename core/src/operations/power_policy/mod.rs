@@ -11,7 +11,7 @@ use super::{is_over, was_withdrawn};
 use crate::OperationExt as _;
 use crate::cluster::ups::{Supply, UpsError, UpsReading};
 use crate::cluster::ups_warning;
-use crate::common::automatic::automatic;
+use crate::common::automatic::automatic_operation;
 use crate::common::requester::POWER_CUT_PREFIX;
 use crate::common::time::{format_duration, in_words, parse_duration};
 use ichor_crds::conditions::{MAINS_POWER, UPS_WARNING, cluster as reason};
@@ -379,7 +379,7 @@ fn new_operation(facts: &Facts<'_>, prefix: &str) -> TalosOperation {
     spec.shutdown = Some(ClusterShutdown {
         within: format_duration(facts.policy.within),
     });
-    automatic(
+    automatic_operation(
         prefix,
         &format!("{:?} {}", cluster.metadata.uid, facts.now),
         spec,

@@ -76,7 +76,7 @@ fn controller_problem(machine: &TalosMachine, boot: &NextBoot) -> Option<String>
             Some(differences) => controller.may_be_corrected_by(differences),
             None => has_staged_correction(machine),
         };
-        controller.breaks_boot() && !is_corrected && !boot.is_stuck_before(controller)
+        controller.breaks_boot() && !is_corrected && !boot.is_failure_due_to_stuck_boot(controller)
     });
     (!failed.is_empty()).then(|| controllers::describe(&failed, machine))
 }

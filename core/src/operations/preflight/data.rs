@@ -56,7 +56,7 @@ pub fn snapshot_findings(snapshots: &[Snapshot], why_unread: &str) -> Vec<Findin
         .iter()
         .find_map(|snapshot| Some((&snapshot.name, snapshot.lost_in_restore.as_ref()?)));
     if let Some((name, claims)) = newest
-        && let Some(impact) = Impact::as_recorded(snapshots)
+        && let Some(impact) = Impact::from_snapshots(snapshots)
     {
         let loss = list_claims(MAY_BE_LOST, claims)
             .unwrap_or_else(|| "no PVC loses its last copy".to_owned());

@@ -68,7 +68,7 @@ pub(super) fn drains_by_talos(facts: &Facts<'_>, readings: &Readings) -> Vec<Fin
         let case = match (drained, &readings.capacity) {
             (None, _) if batch.drains() => continue,
             (None, _) => "even with --no-drain or spec.drain.enabled: false",
-            (Some((_, nodes)), Ok(capacity)) if capacity.has_any_beside(nodes) => continue,
+            (Some((_, nodes)), Ok(capacity)) if capacity.has_any_outside(nodes) => continue,
             (Some(_), Ok(_) | Err(_)) => "even if no other Node can take its Pods",
         };
         let drained_by_talos = batch.machines.iter().filter(|machine| {
@@ -99,8 +99,8 @@ pub(super) fn last_healthy_node(facts: &Facts<'_>, readings: &Readings) -> Vec<F
         drains
             .iter()
             .filter_map(|(_, nodes)| {
-                let sick = capacity.sick_beside(nodes);
-                let is_last = !capacity.healthy.is_empty() && !capacity.has_healthy_beside(nodes);
+                let sick = capacity.unready_outside(nodes);
+                let is_last = !capacity.healthy.is_empty() && !capacity.has_healthy_outside(nodes);
                 if is_last && !sick.is_empty() {
                     return Some(no_healthy_node_finding(&capacity.healthy, &sick));
                 }
@@ -132,7 +132,7 @@ fn no_room_finding(facts: &Facts<'_>, nodes: &[String], capacity: &Capacity) -> 
         .cloned()
         .partition(|node| nodes.contains(node));
     let loses_room = drained.iter().any(|node| !capacity.full.contains(node));
-    if !loses_room || full.is_empty() || capacity.has_room_beside(nodes) {
+    if !loses_room || full.is_empty() || capacity.has_room_outside(nodes) {
         return None;
     }
     let finding = Finding::warning(format!(
@@ -258,7 +258,7 @@ fn guard_finding(facts: &Facts<'_>, guard: &Guard) -> Option<Finding> {
 fn emptied_nodes(facts: &Facts<'_>, readings: &Readings) -> BTreeSet<String> {
     let keeps_pods = |batch: &Batch<'_>, nodes: &[String]| {
         let capacity = readings.capacity.as_ref();
-        batch.reboots() && capacity.is_ok_and(|capacity| !capacity.has_any_beside(nodes))
+        batch.reboots() && capacity.is_ok_and(|capacity| !capacity.has_any_outside(nodes))
     };
     facts
         .drains()

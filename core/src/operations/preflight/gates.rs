@@ -4,12 +4,12 @@
 use super::{Facts, Finding, Readings, check_reading};
 use crate::common::text::listed;
 use crate::operations::kinds::Start;
-use crate::operations::steps::window::closed;
+use crate::operations::steps::window::wait_if_closed;
 
 /// Warns if the operation has to wait for a maintenance window.
 pub(super) fn window(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
     let wait = match facts.kind().start {
-        Start::Gated => closed(&facts.cluster.spec.maintenance_windows, facts.now),
+        Start::Gated => wait_if_closed(&facts.cluster.spec.maintenance_windows, facts.now),
         Start::AtOnce => None,
     };
     Vec::from_iter(wait.map(|wait| Finding::warning(wait.message)))

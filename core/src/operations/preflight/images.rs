@@ -5,7 +5,7 @@ use super::{Facts, Finding, Hold, Readings, by_machine, check_reading};
 use crate::MachineExt as _;
 use crate::common::text::listed;
 use crate::common::version::is_older;
-use crate::config::image::{Exchange, Installer, Schematic, Upgrade, running_arguments};
+use crate::config::image::{ImageChange, Installer, Schematic, Upgrade, running_arguments};
 use crate::operations::withdrawal::is_automatic;
 use ichor_crds::text::bounded;
 use ichor_crds::{Acceptance, BootImage, TalosMachine};
@@ -82,7 +82,7 @@ pub(super) fn ignored_arguments(facts: &Facts<'_>, _: &Readings) -> Vec<Finding>
         let finding = Finding::warning(format!(
             "with GRUB, the installer ignores the kernel arguments of the image: {}. {}",
             listed(&arguments),
-            Upgrade::FOR_GRUB
+            Upgrade::GRUB_ARGUMENTS_ADVICE
         ));
         let in_use = running_arguments(running);
         arguments.retain(|argument| is_automatic(facts.operation) && in_use.contains(argument));
@@ -127,7 +127,7 @@ pub(super) fn lost_parts(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
         let Ok(choice) = upgrade.choose(running) else {
             continue;
         };
-        let Some(exchange) = upgrade.exchange(&choice.image, running) else {
+        let Some(exchange) = upgrade.image_change(&choice.image, running) else {
             continue;
         };
         for finding in image_change_findings(&exchange, &choice.image, running, is_by_policy) {
@@ -139,7 +139,7 @@ pub(super) fn lost_parts(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
 
 /// Returns the findings for one machine that gets another image.
 pub(crate) fn image_change_findings(
-    exchange: &Exchange,
+    exchange: &ImageChange,
     image: &str,
     running: &BootImage,
     is_by_policy: bool,
@@ -154,13 +154,13 @@ pub(crate) fn image_change_findings(
 /// Says how an upgrade to the image in the specs changes the overlay of a machine.
 pub fn overlay_change(machine: &TalosMachine, upgrade: &Upgrade) -> Option<String> {
     let running = machine.running_image()?;
-    let exchange = upgrade.exchange(&upgrade.choose(running).ok()?.image, running)?;
+    let exchange = upgrade.image_change(&upgrade.choose(running).ok()?.image, running)?;
     Some(overlay_finding(&exchange)?.text)
 }
 
 /// Finds a change of the overlay. There is no finding unless one of the two images is known to have
 /// an overlay.
-fn overlay_finding(exchange: &Exchange) -> Option<Finding> {
+fn overlay_finding(exchange: &ImageChange) -> Option<Finding> {
     let [old, new] = [&exchange.old, &exchange.new].map(|content| match content {
         Some(schematic) => schematic.overlay().unwrap_or("none"),
         None => "unknown",
@@ -189,7 +189,11 @@ fn overlay_finding(exchange: &Exchange) -> Option<Finding> {
 
 /// Finds the parts of the running image that the new image lacks. If the schematic of either image
 /// is unknown, all parts may be missing.
-fn dropped_parts_finding(exchange: &Exchange, image: &str, running: &BootImage) -> Option<Finding> {
+fn dropped_parts_finding(
+    exchange: &ImageChange,
+    image: &str,
+    running: &BootImage,
+) -> Option<Finding> {
     if let (Some(old), Some(new)) = (&exchange.old, &exchange.new) {
         let parts = old.dropped_by(new);
         let text = format!(

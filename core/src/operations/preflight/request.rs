@@ -49,7 +49,7 @@ pub(super) fn breaking_changes(facts: &Facts<'_>, readings: &Readings) -> Vec<Fi
     if !facts
         .new_releases()
         .iter()
-        .any(|(_, release)| breaking::has_rows(*release))
+        .any(|(_, release)| breaking::has_known_breakage(*release))
     {
         return Vec::new();
     }

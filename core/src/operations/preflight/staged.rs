@@ -23,7 +23,7 @@ pub(super) fn failed_changes(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
         .filter(|other| gate::concerns_others(other))
         .collect();
     by_machine(facts.rebooted().filter_map(|machine| {
-        let blocker = gate::of_boot(machine, unsettled.iter().copied())?;
+        let blocker = gate::boot_blocker(machine, unsettled.iter().copied())?;
         let text = format!(
             "a reboot would activate a staged configuration, but {}. Revert or correct the change",
             blocker.cause

@@ -567,8 +567,8 @@ fn a_failed_pull_frees_the_cluster_and_only_a_policy_repeats_it_without_end() {
         for (second, error) in [(0, timeout()), (second, error)] {
             case.facts.now = at(second);
             let task = case.tasks().remove(0);
-            let progress =
-                pull::given_up::<()>(&task).unwrap_or_else(|| pull::failed(&task, error));
+            let progress = pull::fail_if_retried_too_long::<()>(&task)
+                .unwrap_or_else(|| pull::after_failure(&task, error));
             let Plan::Report(report) = conclude(&case.facts, vec![progress], &SETTINGS) else {
                 panic!("a request")
             };

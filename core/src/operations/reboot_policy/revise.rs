@@ -70,8 +70,8 @@ fn revise(entry: &mut MachineOperationStatus, cluster: &TalosCluster, facts: &Op
         let started = entry.started_at.as_ref();
         let is_under_way = status.phase != OperationPhase::Paused
             && started.is_some_and(|time| elapsed(time.0, facts.now) < CONSENT);
-        let windows = window::binding(cluster, &facts.operation.spec);
-        let is_closed = window::closed(windows, facts.now).is_some();
+        let windows = window::applicable(cluster, &facts.operation.spec);
+        let is_closed = window::wait_if_closed(windows, facts.now).is_some();
         if due.is_none() {
             skip(entry, "it needs no reboot any more, or is left alone");
         } else if is_closed && !is_under_way {
@@ -154,7 +154,7 @@ fn may_go_on_without(
         }
         ChangeState::Released(Release::Accepted) => true,
         ChangeState::Failed(_) => others.any(|other| {
-            due_reboot(cluster, other).is_some() && gate::of_boot(other, [machine]).is_none()
+            due_reboot(cluster, other).is_some() && gate::boot_blocker(other, [machine]).is_none()
         }),
         // The reconciler of the machine has not marked the change as failed yet, so nothing would
         // keep the other machines from booting it.

@@ -2,7 +2,7 @@
 
 use super::{PREFIX, due_reboot, is_policy_reboot, is_rolling, staged_change};
 use crate::OperationExt as _;
-use crate::common::automatic::automatic;
+use crate::common::automatic::automatic_operation;
 use ichor_crds::{
     AutomaticReboot, OperationKind, OperationPhase, RollingReboot, TalosCluster, TalosMachine,
     TalosOperation, TalosOperationSpec, is_copied,
@@ -145,7 +145,7 @@ fn new_operation(
     };
     let mut name = last;
     loop {
-        let operation = automatic(
+        let operation = automatic_operation(
             PREFIX,
             &format!("{:?} {name}", cluster.metadata.uid),
             spec.clone(),

@@ -4,7 +4,7 @@ use super::killed::{Model, kill_at_every_write};
 use crate::config::configuration::Rendered;
 use crate::config::rotation::in_use;
 use crate::operations::steps::tests::{Fake, configuration, new_cas};
-use crate::operations::steps::{Action, NewCas, Pods, Task, Workload, WorkloadKind};
+use crate::operations::steps::{Action, NetworkWorkloads, NewCas, Task, Workload, WorkloadKind};
 use crate::operations::tests::{at, machine, snapshot};
 use crate::talos::calls::Order;
 use ichor_crds::{ClusterCa, MachineOperationStatus, OperationKind};
@@ -72,7 +72,7 @@ impl Model for Cluster {
             cas: Arc::clone(&self.cas),
             configuration: Some(self.configurations[machine].clone()),
             heartbeat: Some(at(self.now)),
-            pods: Pods {
+            pods: NetworkWorkloads {
                 outdated_namespaces: Vec::new(),
                 workloads: vec![flannel],
             },

@@ -3,7 +3,7 @@
 //! A result names the object, but never shows the values of its fields. A user who can read the
 //! status may have no permission to read the object in the checked cluster.
 
-use crate::common::expression::{converted, with_stack};
+use crate::common::expression::{to_cel, with_stack};
 use crate::common::text::{LINE_MAX, shorten};
 use crate::talos::halt::Wait;
 use cel::parser::Parser;
@@ -88,7 +88,7 @@ impl<'a> Check<'a> {
     pub fn problem(&self, object: &Value) -> Option<String> {
         let result = with_stack(|| {
             let mut context = Context::default();
-            context.add_variable_from_value("object", converted(object));
+            context.add_variable_from_value("object", to_cel(object));
             context.resolve(&self.expression)
         });
         let why = match result {

@@ -22,7 +22,7 @@ pub(super) fn with_impact(task: &Task, impact: Option<&Impact>) -> Task {
     match impact {
         Some(impact) => {
             check.lost = impact.confirmation();
-            check.uncertain = impact.doubts();
+            check.uncertain = impact.uncertain_losses();
             check.unknown = None;
             check.has_last_replica = (!impact.last_replicas.is_empty()).then_some(true);
         }

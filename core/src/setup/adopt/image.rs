@@ -6,8 +6,8 @@ use super::Member;
 use super::topics::has_machine_specific_arguments;
 use crate::config::configuration::install_image;
 use crate::config::image::{
-    EMPTY_SCHEMATIC, Installer, Origin, PUBLIC_FACTORY, Source, factory_url, running_schematic,
-    same_image,
+    EMPTY_SCHEMATIC, Installer, Origin, PUBLIC_FACTORY, Source, factory_url,
+    installer_like_running, running_schematic,
 };
 use ichor_crds::{Install, TalosClusterSpec};
 
@@ -91,7 +91,7 @@ fn is_installer_of(image: &str, member: &Member) -> bool {
             running.platform.as_deref() == Some("metal") && running.secure_boot != Some(true);
         return is_plain && runs_default_image(member);
     }
-    let own = same_image(running, installer.own_registry(), &member.talos_version);
+    let own = installer_like_running(running, installer.own_registry(), &member.talos_version);
     own.is_ok_and(|name| Installer::parse(&name).repository == installer.repository)
 }
 
@@ -128,7 +128,7 @@ fn image_name(member: &Member, cluster: &TalosClusterSpec) -> Option<ImageName> 
             Some(ImageName::Schematic(text.clone()))
         }
         None if running_schematic(running) != Some(EMPTY_SCHEMATIC) => None,
-        _ => same_image(running, mirror, &member.talos_version)
+        _ => installer_like_running(running, mirror, &member.talos_version)
             .ok()
             .map(ImageName::Image),
     }

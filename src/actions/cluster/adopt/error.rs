@@ -68,7 +68,7 @@ impl AdoptError {
         if plan.lacks_control_plane() {
             return Err(Self::NoControlPlane(plan.blocked.clone()));
         }
-        let left_out = plan.left_out();
+        let left_out = plan.unadopted_approved_machines();
         if !left_out.is_empty() {
             return Err(Self::LeftOut(left_out, plan.blocked.clone()));
         }

@@ -103,7 +103,7 @@ pub async fn outside_git(client: &Client, cluster: &TalosCluster) -> Vec<Row> {
     };
     let mut rows = Vec::new();
     for declared in objects.iter().filter(|declared| declared.tool().is_some()) {
-        let pointers = fields::outside_git(&json!(declared.object));
+        let pointers = fields::ichor_only_fields(&json!(declared.object));
         if pointers.is_empty() {
             continue;
         }

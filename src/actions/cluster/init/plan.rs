@@ -231,7 +231,7 @@ impl Init {
         objects: &Objects,
         all: &[Objects],
     ) -> Result<PlannedMachine> {
-        let (rendered, claims) = objects.first(&self.keys.secrets)?;
+        let (rendered, claims) = objects.render_first_with_claims(&self.keys.secrets)?;
         let machines = all.iter().map(|planned| &planned.machine);
         let fleet = Fleet::new(&objects.cluster, machines, &self.request.patches, []);
         fleet.check_first(&objects.machine, &claims)?;

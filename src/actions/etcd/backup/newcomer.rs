@@ -151,7 +151,7 @@ fn plan_successor(
         is_sent: false,
     };
     let objects = with_new_targets(objects, std::slice::from_ref(&succession)).objects(&machine);
-    let (rendered, claims) = objects.first(secrets)?;
+    let (rendered, claims) = objects.render_first_with_claims(secrets)?;
     check_installer(&machine, &rendered)?;
     if let Some(moved) = moves_to(address.ip(), &claims) {
         machine.spec.endpoint = Some(moved.to_string());

@@ -40,7 +40,10 @@ pub async fn try_restore(
     match tokio::time::timeout(STORE_TIMEOUT, Box::pin(read)).await {
         Ok(Ok(Some(snapshot))) => {
             // Without recorded keys, the snapshot cannot be compared with the cluster's keys.
-            return Ok(snapshot.keys().is_none().then(|| KEYS_UNCHECKED.to_owned()));
+            return Ok(snapshot
+                .encryption_keys()
+                .is_none()
+                .then(|| KEYS_UNCHECKED.to_owned()));
         }
         Ok(Ok(None)) => bail!(
             "the newest snapshot, {name}, has vanished from the destination. Take another one, or choose an older one with --snapshot"

@@ -15,18 +15,18 @@ use super::source::stored_objects;
 use super::survey::survey;
 use super::{Saved, Source};
 use crate::access::store::{Packed, Store};
-use crate::access::{Nodes, pinned, restoring};
+use crate::access::{Nodes, pinned, send_restore_order};
 use crate::actions::cluster::init::{Candidate, Event, InitError, Progress};
 use crate::actions::credentials::ClientConfig;
 use crate::actions::files::folder::StateFolder;
-use crate::actions::operation::{VOLUMES, in_time, new_restore};
+use crate::actions::operation::{VOLUMES_TIMEOUT, new_restore, read_with_timeout};
 use crate::actions::text::rows::visible;
 use crate::runtime::clock;
 use crate::runtime::fence::Fence;
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use futures::future::{join_all, try_join_all};
 use ichor_core::OperationExt as _;
-use ichor_core::backup::{is_named, objects_of};
+use ichor_core::backup::{is_named, objects_file_name};
 use ichor_core::cluster::volumes::Wipe;
 use ichor_core::common::text::namespace_flag;
 use ichor_core::operations::preflight;
@@ -152,7 +152,7 @@ impl Recovery {
             }
         };
         saved.use_older_cas(&older_cas)?;
-        saved.allow_unencrypted_objects(snapshot.keys());
+        saved.allow_unencrypted_objects(snapshot.encryption_keys());
         snapshot.owner = Some(saved.owner()?);
         let (copy, unconfirmed_copy) = if let Some(state) = &earlier {
             (state.copy_path(&folder)?, None)
@@ -160,7 +160,7 @@ impl Recovery {
             let new = create_copy_folder(&folder, &snapshot).await?;
             (new.path().to_owned(), Some(new))
         };
-        let (snapshot, _) = snapshot.keep(&copy).await?;
+        let (snapshot, _) = snapshot.copy_and_verify(&copy).await?;
         let has_begun = earlier.is_some();
         let mut candidates = Vec::new();
         let mut wipe = None;
@@ -168,7 +168,13 @@ impl Recovery {
         let state = if let Some(state) = earlier {
             state
         } else {
-            let found = Box::pin(survey(&dialer, &saved, &request, snapshot.keys())).await?;
+            let found = Box::pin(survey(
+                &dialer,
+                &saved,
+                &request,
+                snapshot.encryption_keys(),
+            ))
+            .await?;
             wipe = Some(found.wipe);
             unchecked = found.unchecked;
             let successions;
@@ -228,11 +234,11 @@ impl Recovery {
             let drivers = &self.state.cluster.spec.external_storage_drivers;
             Ok(kubernetes.impact(wipe, drivers).await?)
         };
-        let findings = match in_time(VOLUMES, impact).await {
-            Ok(impact) => preflight::of_impact(&impact),
+        let findings = match read_with_timeout(VOLUMES_TIMEOUT, impact).await {
+            Ok(impact) => preflight::impact_findings(&impact),
             Err(why) => {
                 let recorded = self.snapshot.record.clone().map(|record| record.snapshot);
-                preflight::as_recorded(recorded.as_slice(), &why)
+                preflight::snapshot_findings(recorded.as_slice(), &why)
             }
         };
         let texts = preflight::texts(&findings);
@@ -350,8 +356,10 @@ impl Recovery {
         self.save_status(Some(plan.status().clone()))?;
         let recorded = self.state.operation.clone();
         let orders = plan.recorded(&recorded).into_iter().flatten();
-        let answers =
-            join_all(orders.map(async |(name, order)| (name, restoring(order, lease).await))).await;
+        let answers = join_all(
+            orders.map(async |(name, order)| (name, send_restore_order(order, lease).await)),
+        )
+        .await;
         self.save_status(operations::answered(
             &recorded,
             &recorded,
@@ -382,7 +390,7 @@ impl Recovery {
                 .context("the objects of the first run are missing")?;
             let (rendered, _) = with_new_targets(objects, &self.state.successions)
                 .objects(machine)
-                .first(&self.saved.secrets)?;
+                .render_first_with_claims(&self.saved.secrets)?;
             let pin = machine
                 .spec
                 .maintenance_fingerprint
@@ -616,7 +624,9 @@ async fn create_copy_folder(folder: &StateFolder, snapshot: &Packed) -> Result<T
     // The state folder may be inside a Git repository, and the snapshot must not be committed.
     store.write(".gitignore", b"*\n".to_vec()).await?;
     if let Some(stored) = stored_objects(snapshot).await? {
-        store.write(&objects_of(&snapshot.name), stored).await?;
+        store
+            .write(&objects_file_name(&snapshot.name), stored)
+            .await?;
     }
     Ok(new)
 }

@@ -46,7 +46,7 @@ impl Runner<'_> {
             Ok(_) => Err(StepError::fail(NOT_A_RESTORE_STEP)),
             Err(error) => Err(error),
         };
-        task.settle(result)
+        task.progress_from_result(result)
     }
 
     async fn carry_out(&self, task: &Task, action: RestoreAction<Fresh>) -> Result<(), String> {

@@ -7,7 +7,7 @@ use crate::access::store::{Bucket, Identities, Packed, Store};
 use crate::actions::api::error::bounded;
 use anyhow::{Context as _, Result, bail};
 use ichor_core::backup::{
-    File, SNAPSHOTS_MAX, check_none_skipped, is_snapshot, newest, objects_of, prefix,
+    File, SNAPSHOTS_MAX, check_none_skipped, choose_newest, is_snapshot, objects_file_name, prefix,
 };
 use ichor_crds::TalosEtcdBackup;
 use k8s_openapi::api::core::v1::Secret;
@@ -212,7 +212,7 @@ impl Source {
                 ichor_core::common::text::listed(&folders)
             )
         };
-        bail!("{} has no snapshot{hint}", self.store.place())
+        bail!("{} has no snapshot{hint}", self.store.location())
     }
 
     /// Whether the store has a snapshot, and the file with its metadata.
@@ -226,7 +226,7 @@ impl Source {
             self.store.find(name).await
         } else {
             let files = self.list().await?;
-            let name = newest(&files, self.backup.as_deref()).map_err(anyhow::Error::msg)?;
+            let name = choose_newest(&files, self.backup.as_deref()).map_err(anyhow::Error::msg)?;
             check_none_skipped(&self.store.names().await?, name).map_err(anyhow::Error::msg)?;
             name.to_owned()
         };
@@ -245,7 +245,7 @@ impl Source {
 pub(super) async fn stored_objects(snapshot: &Packed) -> Result<Option<Vec<u8>>> {
     Ok(snapshot
         .store
-        .read(&objects_of(&snapshot.name), OBJECTS_BYTES_MAX)
+        .read(&objects_file_name(&snapshot.name), OBJECTS_BYTES_MAX)
         .await?)
 }
 

@@ -203,7 +203,9 @@ pub(super) async fn survey(
         let planned = with_new_targets(objects, &successions);
         let (remaining, added) = machines.split_at_mut(members.len());
         for machine in added {
-            let (rendered, _) = planned.objects(machine).first(&saved.secrets)?;
+            let (rendered, _) = planned
+                .objects(machine)
+                .render_first_with_claims(&saved.secrets)?;
             check_keys(&Config::parse(rendered.text())?, remaining, snapshot_keys)?;
             set_status_from_configuration(machine, Some(rendered.text()));
         }

@@ -5,14 +5,14 @@ mod gather;
 mod survey;
 
 use super::context::Context;
-use ichor_core::operations::shutdown::{Deadline, decide, hurry};
+use ichor_core::operations::shutdown::{Deadline, decide, decide_round};
 use ichor_core::operations::{OperationFacts, Report};
 
 /// Reads the machines, decides, and carries out the plan.
 pub async fn step(context: &Context, snapshot: &mut OperationFacts) -> anyhow::Result<Report> {
     let plan = if let Some(deadline) = Deadline::of_unfinished(&snapshot.operation) {
         let survey = Box::pin(survey::survey(context, snapshot, deadline)).await?;
-        hurry(snapshot, deadline, survey, &context.settings)
+        decide_round(snapshot, deadline, survey, &context.settings)
     } else {
         let reading = gather::machines(context, snapshot).await?;
         decide(snapshot, reading, &context.settings)

@@ -9,7 +9,9 @@ use crate::runtime::clock;
 use crate::runtime::fence::Fence;
 use futures::future::join_all;
 use ichor_core::operations::OperationFacts;
-use ichor_core::operations::shutdown::{Answering, Deadline, Look, Patience, Round, Survey};
+use ichor_core::operations::shutdown::{
+    Answering, Deadline, MachineReading, ReadLimit, Round, Survey,
+};
 use ichor_core::talos::calls::{Cause, ReadFailure};
 use ichor_crds::TalosMachine;
 use std::time::Duration;
@@ -39,9 +41,9 @@ pub async fn survey(
         Err(ReadError::Transient(error)) => return Err(error),
         Err(ReadError::Machine(failure)) => {
             return Ok(Survey {
-                round: Round::after(failure),
+                round: Round::waiting_after(failure),
                 need: need(facts),
-                looks: Vec::new(),
+                readings: Vec::new(),
                 nodes: Vec::new(),
             });
         }
@@ -60,17 +62,27 @@ pub async fn survey(
         .machines
         .iter()
         .filter(|machine| machine.is_approved());
-    let looks = approved.map(|machine| {
-        let patience = round.patience(facts, machine);
-        read_machine(context, facts, &cluster, machine, fence.as_ref(), patience)
+    let readings = approved.map(|machine| {
+        let read_limit = round.read_limit(facts, machine);
+        read_machine(
+            context,
+            facts,
+            &cluster,
+            machine,
+            fence.as_ref(),
+            read_limit,
+        )
     });
-    let (looks, nodes) = tokio::join!(join_all(looks), list_node_names(context, facts, &cluster));
+    let (readings, nodes) = tokio::join!(
+        join_all(readings),
+        list_node_names(context, facts, &cluster)
+    );
     facts.now = clock::now();
     Ok(Survey {
         round,
         // Check the UPS again, because mains power may have returned during the reads.
         need: need(facts),
-        looks,
+        readings,
         nodes,
     })
 }
@@ -92,7 +104,7 @@ async fn acquire_lock(
     lock.map(Some).map_err(to_failure)
 }
 
-/// Reads one machine within the time limit of `patience`. If `patience` allows it, a failed read is
+/// Reads one machine within the time limit of `read_limit`. If `read_limit` allows it, a failed read is
 /// retried during the first half of that time.
 async fn read_machine(
     context: &Context,
@@ -100,21 +112,21 @@ async fn read_machine(
     cluster: &Managed,
     machine: &TalosMachine,
     fence: Option<&Fence>,
-    patience: Patience,
-) -> Look<Fresh> {
+    read_limit: ReadLimit,
+) -> MachineReading<Fresh> {
     let runner = context.runner(&facts.operation);
     let not_ready = |text| ReadFailure::new(Cause::NotReady, text);
-    let retry_until = clock::monotonic() + patience.limit / 2;
+    let retry_until = clock::monotonic() + read_limit.limit / 2;
     let reading = async {
         loop {
             let seen = Box::pin(runner.read(cluster, machine, fence)).await;
-            if seen.is_ok() || !patience.tries_again || clock::monotonic() >= retry_until {
+            if seen.is_ok() || !read_limit.tries_again || clock::monotonic() >= retry_until {
                 return seen;
             }
             sleep(RETRY_INTERVAL).await;
         }
     };
-    let result = match timeout(patience.limit, reading).await {
+    let result = match timeout(read_limit.limit, reading).await {
         Ok(Ok(seen)) => match seen.description.boot_id.clone() {
             Some(boot_id) => Ok(Answering {
                 boot_id,
@@ -126,7 +138,7 @@ async fn read_machine(
         Ok(Err(error)) => Err(to_failure(error)),
         Err(_) => Err(not_ready("it does not respond in time")),
     };
-    Look {
+    MachineReading {
         machine: machine.clone(),
         silent_for: runner.track_silence(machine, result.is_err()),
         result,

@@ -5,14 +5,17 @@ use super::StepReader;
 use crate::access::{AccessRefused, node_of};
 use futures::future::join_all;
 use ichor_core::machines::addresses;
-use ichor_core::operations::steps::{Absence, Presence, StepError};
+use ichor_core::operations::steps::{Presence, SignsOfLife, StepError};
 use ichor_crds::conditions::reclaim::NOT_READY;
 use ichor_crds::{NodeAddress, TalosMachine};
 
 impl StepReader<'_> {
     /// Collects the signs that a machine is still alive: an address that responds, a ready Node,
     /// and the members of etcd.
-    pub(super) async fn signs_of_life(&self, machine: &TalosMachine) -> Result<Absence, StepError> {
+    pub(super) async fn signs_of_life(
+        &self,
+        machine: &TalosMachine,
+    ) -> Result<SignsOfLife, StepError> {
         let cluster = &self.runner.managed().await?;
         let unavailable = |refused: AccessRefused| StepError::wait(NOT_READY, refused.to_string());
         let mut known_addresses: Vec<NodeAddress> = addresses(machine).collect();
@@ -45,8 +48,8 @@ impl StepReader<'_> {
             let responds = matches!(presence, Presence::Running { .. } | Presence::Unclear);
             responds.then(|| address.to_string())
         });
-        Ok(Absence {
-            answers_at: join_all(probes).await.into_iter().flatten().next(),
+        Ok(SignsOfLife {
+            responding_address: join_all(probes).await.into_iter().flatten().next(),
             ready_node,
             etcd: self.runner.etcd_without(cluster, machine).await?,
         })

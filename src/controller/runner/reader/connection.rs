@@ -121,7 +121,7 @@ impl Connection<Fresh> for Visit<'_> {
         &self.cluster.object
     }
 
-    async fn problem(&self) -> Result<Option<String>, StepError> {
+    async fn health_problem(&self) -> Result<Option<String>, StepError> {
         self.within_deadline(async {
             Ok(self
                 .machines

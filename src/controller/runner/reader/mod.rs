@@ -13,16 +13,16 @@ use crate::access::{Fresh, Nodes};
 use crate::runtime::clock;
 use crate::runtime::fence::Fence;
 use async_trait::async_trait;
-use ichor_core::backup::{Before, afterwards};
-use ichor_core::cilium::{BeforeHelm, Found, HelmRun};
+use ichor_core::backup::{SnapshotNeed, snapshot_before_end};
+use ichor_core::cilium::{BeforeHelm, HelmRun, PodNetwork};
 use ichor_core::cluster::etcd::Etcd;
 use ichor_core::cluster::volumes::objects::LonghornNode;
 use ichor_core::cluster::volumes::{Impact, Wipe};
 use ichor_core::cluster::workloads::Rollout;
 use ichor_core::common::version::Minor;
 use ichor_core::operations::steps::{
-    Absence, ClusterReader, Connection, Contact, Keychain, LastSnapshot, Pods, Reader,
-    RestoreReader, Sighting, StepError, Task,
+    AddressProbe, ClusterReader, Connection, Contact, Keychain, LastSnapshot, NetworkWorkloads,
+    Reader, RestoreReader, SignsOfLife, StepError, Task,
 };
 use ichor_core::talos::calls::Cause;
 use ichor_crds::{CaRotation, NodeAddress};
@@ -101,11 +101,11 @@ impl ClusterReader<Fresh> for StepReader<'_> {
         self.runner.track_silence(&task.machine, true)
     }
 
-    async fn sighting(&self, task: &Task) -> Result<Sighting, StepError> {
+    async fn probe_address(&self, task: &Task) -> Result<AddressProbe, StepError> {
         let probe = async {
             let cluster = self.runner.managed().await?;
             let (presence, silent_for) = self.runner.presence(&cluster, &task.machine).await;
-            Ok(Sighting {
+            Ok(AddressProbe {
                 presence,
                 silent_for,
             })
@@ -113,17 +113,17 @@ impl ClusterReader<Fresh> for StepReader<'_> {
         Deadline::after(VISIT_TIMEOUT).limit(probe).await
     }
 
-    async fn moved(&self, task: &Task) -> Option<NodeAddress> {
+    async fn find_new_address(&self, task: &Task) -> Option<NodeAddress> {
         self.runner.find_at_other_address(&task.machine).await
     }
 
-    async fn absence(&self, task: &Task) -> Result<Absence, StepError> {
+    async fn signs_of_life(&self, task: &Task) -> Result<SignsOfLife, StepError> {
         Deadline::after(VISIT_TIMEOUT)
             .limit(self.signs_of_life(&task.machine))
             .await
     }
 
-    async fn etcd_without(&self, task: &Task) -> Result<Etcd, StepError> {
+    async fn etcd_from_peers(&self, task: &Task) -> Result<Etcd, StepError> {
         let cluster = self.runner.managed().await?;
         let etcd = self.runner.etcd_without(&cluster, &task.machine);
         Ok(Deadline::after(VISIT_TIMEOUT).limit(etcd).await?)
@@ -145,7 +145,7 @@ impl ClusterReader<Fresh> for StepReader<'_> {
         outage.map_or(Ok(()), |wait| Err(StepError::Wait(wait)))
     }
 
-    async fn is_staged_wanted(&self, task: &Task) -> Result<bool, StepError> {
+    async fn is_staged_config_wanted(&self, task: &Task) -> Result<bool, StepError> {
         self.wants_staged(&task.machine).await
     }
 
@@ -169,7 +169,7 @@ impl ClusterReader<Fresh> for StepReader<'_> {
         Ok(self.kubernetes().await?.rollouts(operation).await?)
     }
 
-    async fn before_helm(&self) -> Result<BeforeHelm, StepError> {
+    async fn helm_preconditions(&self) -> Result<BeforeHelm, StepError> {
         let cluster = self.runner.managed().await?;
         let kubernetes = self.kubernetes().await?;
         Ok(kubernetes
@@ -181,7 +181,7 @@ impl ClusterReader<Fresh> for StepReader<'_> {
         Ok(self.kubernetes().await?.helm_run(name).await?)
     }
 
-    async fn pod_network(&self) -> Result<Found, StepError> {
+    async fn pod_network(&self) -> Result<PodNetwork, StepError> {
         Ok(self.kubernetes().await?.network().await?)
     }
 
@@ -192,7 +192,11 @@ impl ClusterReader<Fresh> for StepReader<'_> {
         Ok(Box::new(rotation::Keys::read(self, rotation).await?))
     }
 
-    async fn pods(&self, certificate: &str, restarted_at: Timestamp) -> Result<Pods, StepError> {
+    async fn network_workloads(
+        &self,
+        certificate: &str,
+        restarted_at: Timestamp,
+    ) -> Result<NetworkWorkloads, StepError> {
         Ok(self
             .kubernetes()
             .await?
@@ -203,10 +207,10 @@ impl ClusterReader<Fresh> for StepReader<'_> {
     fn snapshot_since(&self, since: Timestamp) -> LastSnapshot {
         let stored = self.runner.services.snapshots.backups.all();
         let backups: Vec<_> = stored.iter().map(|backup| backup.object()).collect();
-        match afterwards(self.runner.cluster, &backups, since) {
-            Before::Nothing => LastSnapshot::WithoutBackup,
-            Before::Taken(_, name) => LastSnapshot::Taken(name.to_owned()),
-            Before::Request(idle, wait) => LastSnapshot::Missing {
+        match snapshot_before_end(self.runner.cluster, &backups, since) {
+            SnapshotNeed::Nothing => LastSnapshot::WithoutBackup,
+            SnapshotNeed::Taken(_, name) => LastSnapshot::Taken(name.to_owned()),
+            SnapshotNeed::Request(idle, wait) => LastSnapshot::Missing {
                 idle: idle.into_iter().cloned().collect(),
                 why: wait.message,
             },

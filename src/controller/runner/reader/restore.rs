@@ -45,7 +45,7 @@ impl RestoreReader<Fresh> for StepReader<'_> {
         // snapshots.
         let backup = services.snapshots.backups.get(&restore.backup_ref.name);
         let recorded =
-            backup.and_then(|backup| Impact::as_recorded(&backup.status.as_ref()?.snapshots));
+            backup.and_then(|backup| Impact::from_snapshots(&backup.status.as_ref()?.snapshots));
         RestoreImpact::Unknown { recorded }
     }
 

@@ -49,9 +49,9 @@ pub(super) fn one_minor_at_a_time(snapshot: &Snapshot) -> Vec<FieldError> {
         let may_revert = was_automatic || edit.product == Product::Talos;
         let is_revert = may_revert && edit.target.next() == edit.oldest;
         let why = if edit.target < edit.oldest && !is_revert {
-            skew::downgrade(name, edit.oldest)
+            skew::downgrade_refusal(name, edit.oldest)
         } else if edit.newest.skips_minor(edit.target) {
-            skew::skip(name, edit.newest)
+            skew::skipped_minor_refusal(name, edit.newest)
         } else {
             return None;
         };

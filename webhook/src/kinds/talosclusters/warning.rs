@@ -4,10 +4,10 @@ use super::{Facts, Snapshot};
 use crate::kinds::talosconfigpatches::trial::broken_by;
 use crate::rules::common::short;
 use crate::rules::installer_image::{overlay_warning, unpublished_image_warning};
-use ichor_core::cluster::warnings::Planned;
+use ichor_core::cluster::warnings::PlanWarning;
 use ichor_core::common::text::namespace_flag;
 use ichor_core::common::warning::{Warning, WarningKind};
-use ichor_core::config::lifetime::meant_setting;
+use ichor_core::config::lifetime::spelling_suggestion;
 use ichor_core::setup::discovery::DISCOVER_NOW;
 use ichor_crds::{ABANDON, Acceptance, RETRY, TalosClusterSpec};
 use kube::ResourceExt;
@@ -27,7 +27,7 @@ pub(super) fn contract(snapshot: &Snapshot) -> Option<String> {
 /// Such an entry accepts nothing.
 pub(super) fn misspelt_acceptance(snapshot: &Snapshot) -> Option<Warning> {
     let mut entries = snapshot.facts.spec()?.accept.iter();
-    let (entry, meant) = entries.find_map(|entry| Some((entry, meant_setting(entry)?)))?;
+    let (entry, meant) = entries.find_map(|entry| Some((entry, spelling_suggestion(entry)?)))?;
     let text = format!(
         "no change has the setting {}; did you mean {meant}?",
         short(&entry.setting)
@@ -79,7 +79,7 @@ pub(super) fn abandoned(snapshot: &Snapshot) -> Option<String> {
     snapshot
         .facts
         .annotates(ABANDON)
-        .then(|| Planned::AbandonedCluster.text())
+        .then(|| PlanWarning::AbandonedCluster.text())
 }
 
 /// Warns about a request to retry in an applied file [warn-about-repeated-requests].

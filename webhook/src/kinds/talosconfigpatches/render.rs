@@ -159,7 +159,7 @@ fn judge_for_future_machine(
     });
     let machine = TalosMachine::new("of this target", serde_json::from_value(spec).ok()?);
     let judge = |includes: &dyn Fn(Option<&MachineTarget>) -> bool| {
-        let [old, new] = fleets.map(|fleet| fleet.assuming(includes));
+        let [old, new] = fleets.map(|fleet| fleet.for_future_machine(includes));
         cluster.judge([&old, &new], [(&machine, &machine)])
     };
     let own = Target::of(target).of_role(role);

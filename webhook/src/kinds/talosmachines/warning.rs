@@ -2,7 +2,7 @@
 
 use super::{Snapshot, approves};
 use crate::rules::installer_image::{overlay_warning, unpublished_image_warning};
-use ichor_core::cluster::warnings::Planned;
+use ichor_core::cluster::warnings::PlanWarning;
 use ichor_core::common::warning::{Warning, WarningKind};
 use ichor_crds::ABANDON;
 
@@ -33,7 +33,7 @@ pub(super) fn abandoned(snapshot: &Snapshot) -> Option<String> {
     snapshot
         .facts
         .annotates(ABANDON)
-        .then(|| Planned::AbandonedMachine.text())
+        .then(|| PlanWarning::AbandonedMachine.text())
 }
 
 /// Warns about an image that the machine cannot pull.

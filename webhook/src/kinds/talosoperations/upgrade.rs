@@ -42,7 +42,7 @@ pub(super) fn talos(snapshot: &Snapshot) -> Vec<FieldError> {
     let mut running = running(selected.iter().copied(), cluster.map(|it| &it.spec));
     let mut refusals: Vec<String> = Vec::new();
     if let Some(cluster) = cluster.filter(|_| block.downgrade == Some(true)) {
-        running.retain(|it| !it.is_beyond(Product::Talos, version));
+        running.retain(|it| !it.has_newer_minor(Product::Talos, version));
         let all = machines.iter().filter(|it| may_run(it));
         let request = Downgrade {
             version,
@@ -121,7 +121,7 @@ pub(super) fn cilium(snapshot: &Snapshot) -> Vec<FieldError> {
         )];
     }
     let running = cluster.and_then(|it| it.status.as_ref()?.cilium_version.as_deref());
-    let why = running.and_then(|it| ichor_core::cilium::step_error(it, version));
+    let why = running.and_then(|it| ichor_core::cilium::skipped_minor_error(it, version));
     why.map(|why| FieldError::invalid(path, version, why))
         .into_iter()
         .collect()

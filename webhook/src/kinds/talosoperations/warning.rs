@@ -3,7 +3,7 @@
 use super::{Snapshot, kind_name};
 use crate::request::Origin;
 use crate::rules::common::short;
-use ichor_core::cluster::warnings::Planned;
+use ichor_core::cluster::warnings::PlanWarning;
 use ichor_core::git::repeats;
 use ichor_core::operations::{Kind, NodeAction, Request, waits_for};
 use ichor_crds::{MachineRole, OperationPhase, RETRY, TalosOperation, YES};
@@ -32,7 +32,7 @@ pub(super) fn quorum(snapshot: &Snapshot) -> Option<String> {
         _ => return None,
     };
     let has_two = cluster.status.as_ref()?.control_planes == Some(2);
-    (has_two && role != Some(MachineRole::Worker)).then(|| Planned::NoQuorum.text())
+    (has_two && role != Some(MachineRole::Worker)).then(|| PlanWarning::NoQuorum.text())
 }
 
 /// Warns that the operation has to wait for another one in the cluster, with the text of record 0067.

@@ -129,7 +129,7 @@ impl World {
                 if let Some(report) = self.preflight(&facts, &tasks) {
                     Plan::Report(Box::new(report))
                 } else if self.looks_beside
-                    && let Some(task) = beside::contender(&facts.operation, &tasks)
+                    && let Some(task) = beside::pending_control_plane_task(&facts.operation, &tasks)
                     && let Some(wait) = beside::awaited_change(task, self.objects())
                 {
                     Plan::Report(Box::new(operations::halted(

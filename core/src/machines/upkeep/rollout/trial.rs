@@ -1,7 +1,7 @@
 //! Tracks a changed machine until it has stayed ready for the settle time. Another process can resume from `status.trial`.
 
 use super::turn::Turn;
-use crate::common::time::{as_stored, elapsed};
+use crate::common::time::{elapsed, truncate_to_seconds};
 use crate::last_change::{
     ChangeState, LastChange, has_failed_try, is_active, is_trying, reboot_record, trial_record,
     try_record, unproven_content,
@@ -114,7 +114,7 @@ impl Current {
             self.would_explain_reboot() && !last.reboot.as_deref().is_some_and(is_active);
         TrialRecord {
             change,
-            started_at: started_at.or_else(|| Some(Time(as_stored(at)))),
+            started_at: started_at.or_else(|| Some(Time(truncate_to_seconds(at)))),
             boot_id: turn.boot.clone().filter(|_| is_suspect),
             was_ready: turn.was_ready.then_some(true),
             endpoint_worked: turn.endpoint_worked.then_some(true),

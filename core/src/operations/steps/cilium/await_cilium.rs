@@ -1,7 +1,7 @@
 //! Waits until the Cilium agents are rolled out and the Nodes are ready.
 
 use super::progress_after;
-use crate::cilium::{Found, rollout};
+use crate::cilium::{PodNetwork, rollout};
 use crate::operations::steps::action::Decision;
 use crate::operations::steps::declaration::{Declaration, Purpose};
 use crate::operations::steps::error::StepError;
@@ -15,17 +15,21 @@ pub(in crate::operations::steps) struct AwaitCilium;
 
 #[async_trait]
 impl PlainStep for AwaitCilium {
-    type Facts<F: Proof> = Found;
+    type Facts<F: Proof> = PodNetwork;
 
     fn declaration(&self) -> Declaration {
         Declaration::new("waiting for Cilium", UPGRADING, Purpose::Change)
     }
 
-    async fn read<F: Proof>(&self, _: &Task, reader: &dyn Reader<F>) -> Result<Found, StepError> {
+    async fn read<F: Proof>(
+        &self,
+        _: &Task,
+        reader: &dyn Reader<F>,
+    ) -> Result<PodNetwork, StepError> {
         reader.cluster()?.pod_network().await
     }
 
-    fn decide<F: Proof>(&self, task: &Task, network: Found) -> Decision<F> {
+    fn decide<F: Proof>(&self, task: &Task, network: PodNetwork) -> Decision<F> {
         let outcome = rollout(&network, task.waited, &task.limits);
         Ok(progress_after(task, outcome).into())
     }

@@ -148,7 +148,7 @@ impl Software {
     /// An argument that the old image had, too, but that the machine has ignored so far, is left
     /// out. Its absence must not fail the upgrade.
     pub(super) fn expected_arguments(&self, image: &str) -> Vec<String> {
-        let exchange = self.goal.exchange(image, &self.image);
+        let exchange = self.goal.image_change(image, &self.image);
         // An argument is new if the old schematic does not add it.
         let is_new = |argument: &String| {
             exchange.as_ref().is_some_and(|exchange| {

@@ -68,7 +68,7 @@ impl PlainStep for Verify {
 fn fail_for_missing_arguments<F>(task: &Task, missing: &str, uncordon: &Change) -> Progress<F> {
     let why = format!(
         "{missing}. With GRUB, the installer ignores them. {}. Then resume the operation. Without such a patch, a resume goes on without them",
-        Upgrade::FOR_GRUB
+        Upgrade::GRUB_ARGUMENTS_ADVICE
     );
     let mut progress = fail_and_start_over(task, why);
     let has_warned_before = progress.entry.warned.is_some();

@@ -5,7 +5,7 @@
 
 use super::machine::{Connection, Contact};
 use super::rotation::{Keychain, LastSnapshot, NetworkWorkloads};
-use crate::cilium::{BeforeHelm, Found, HelmRun};
+use crate::cilium::{BeforeHelm, HelmRun, PodNetwork};
 use crate::cluster::etcd::Etcd;
 use crate::cluster::volumes::objects::LonghornNode;
 use crate::cluster::volumes::{Impact, Wipe};
@@ -77,7 +77,7 @@ pub trait ClusterReader<F>: Sync {
     async fn helm_run(&self, name: &str) -> Result<HelmRun, StepError>;
 
     /// Reads the DaemonSets of the pod network, and the Nodes.
-    async fn pod_network(&self) -> Result<Found, StepError>;
+    async fn pod_network(&self) -> Result<PodNetwork, StepError>;
 
     /// Reads the TalosCluster from the API server, with its current CAs and the new CAs of the
     /// rotation.

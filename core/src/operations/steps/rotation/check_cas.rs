@@ -50,7 +50,7 @@ impl PlainStep for CheckCas {
         // but the connection fails, fall back to the current credentials.
         let trusting_both = cas.records_with(
             cas.wanted_rotations()
-                .map(|wanted| (wanted.ca, wanted.both())),
+                .map(|wanted| (wanted.ca, wanted.trusting_both_cas())),
         );
         let new_credentials = keychain.credentials(trusting_both).await?;
         let current_credentials;

@@ -1,6 +1,6 @@
 //! Serves the reads of steps from fields. Its CAs are named after their API and age, such as `old-talos`.
 
-use crate::cilium::{BeforeHelm, ControlPlane, Found, HelmRun};
+use crate::cilium::{BeforeHelm, ControlPlane, HelmRun, PodNetwork};
 use crate::cluster::defragment::Members;
 use crate::cluster::etcd::Etcd;
 use crate::cluster::volumes::objects::LonghornNode;
@@ -278,8 +278,8 @@ impl<F: Proof + Sync + Clone> ClusterReader<F> for Fake<F> {
         Ok(HelmRun::Gone { deployed_by: None })
     }
 
-    async fn pod_network(&self) -> Result<Found, StepError> {
-        Ok(Found::default())
+    async fn pod_network(&self) -> Result<PodNetwork, StepError> {
+        Ok(PodNetwork::default())
     }
 
     async fn keychain(&self, _: &CaRotation) -> Result<Box<dyn Keychain<F> + '_>, StepError> {

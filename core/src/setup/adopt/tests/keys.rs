@@ -2,7 +2,7 @@
 
 use super::layouts::{ISSUER, OTHER_KEY, bundle, objects_of, patched, providers, template};
 use super::*;
-use crate::config::content::declared;
+use crate::config::content::render_for_unread_machine;
 use crate::config::encryption;
 use crate::last_change::Content;
 use ichor_crds::ClusterCa;
@@ -145,10 +145,19 @@ fn the_change_of_a_lost_machine_is_recognized_in_the_places_that_it_has() {
             .expect("an update");
         assert_eq!(update.risks.keys, [""; 0]);
         let change = Content::Parts(Vec::new()).followed_by(&update);
-        assert!(change.is_in(&declared(&objects, &secrets, Some(&change)).expect("a render")));
-        assert!(change.reaches(&objects.render_first(&secrets).expect("a render"), true));
+        assert!(change.is_fully_in(
+            &render_for_unread_machine(&objects, &secrets, Some(&change)).expect("a render")
+        ));
+        assert!(
+            change.is_partly_in_first_config(
+                &objects.render_first(&secrets).expect("a render"),
+                true
+            )
+        );
         objects.cluster = plan.cluster;
-        assert!(!change.is_in(&declared(&objects, &secrets, Some(&change)).expect("a render")));
+        assert!(!change.is_fully_in(
+            &render_for_unread_machine(&objects, &secrets, Some(&change)).expect("a render")
+        ));
     }
 }
 

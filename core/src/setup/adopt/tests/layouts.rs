@@ -162,7 +162,8 @@ fn check(case: &str, members: &[Member; 2]) {
         Keys::of_config(runs).hash(),
         "{case}"
     );
-    let secrets = encryption::beside(&exported, [&plan.machines[0].object].into_iter());
+    let secrets =
+        encryption::secrets_for_joining(&exported, [&plan.machines[0].object].into_iter());
     let [control_plane, worker] = ["controlplane", "worker"].map(|role| {
         let first = newcomer(&plan, 9, role).render_first(&secrets).expect(case);
         Config::parse(first.text()).expect(case)

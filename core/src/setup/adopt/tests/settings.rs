@@ -105,7 +105,7 @@ fn a_node_without_a_machine_is_named_with_both_remedies() {
         ("virtual", String::new()),
         ("stray", other),
     ];
-    let strays = unmanaged::strays(
+    let strays = unmanaged::find_nodes(
         &nodes.map(|(name, uuid)| (name.to_owned(), uuid)),
         &[machine],
     );
