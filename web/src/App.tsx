@@ -1,3 +1,5 @@
+// The frame of the web UI: the sidebar, the notes that appear above every page, and the routes.
+
 import { ActionIcon, Group, Stack, Text, useComputedColorScheme, useMantineColorScheme } from "@mantine/core";
 import {
   IconAdjustments,
@@ -17,6 +19,7 @@ import { Health, token } from "./api/client";
 import { useLive } from "./api/live";
 import { Empty, Loading, Note, Page, toneOf } from "./components/Page";
 import logo from "./logo.svg";
+import { withFullStop } from "./text";
 import { AccessRequests } from "./views/AccessRequests";
 import { AddMachine } from "./views/AddMachine";
 import { Backups } from "./views/Backups";
@@ -34,20 +37,21 @@ import { SignIn } from "./views/SignIn";
 import { countTasks } from "./views/Tasks";
 
 const SECTIONS = [
-  ["/", "Overview", IconLayoutDashboard],
-  ["/machines", "Machines", IconServer],
-  ["/add", "Add machine", IconSquarePlus],
-  ["/operations", "Operations", IconProgress],
-  ["/patches", "Patches", IconAdjustments],
-  ["/backups", "Backups", IconDatabase],
-  ["/access", "Access requests", IconKey],
-] as const;
-/** The menu lists the clusters up to this number. */
-const LISTED_MAX = 8;
+  { href: "/", label: "Overview", Icon: IconLayoutDashboard },
+  { href: "/machines", label: "Machines", Icon: IconServer },
+  { href: "/add", label: "Add machine", Icon: IconSquarePlus },
+  { href: "/operations", label: "Operations", Icon: IconProgress },
+  { href: "/patches", label: "Patches", Icon: IconAdjustments },
+  { href: "/backups", label: "Backups", Icon: IconDatabase },
+  { href: "/access", label: "Access requests", Icon: IconKey },
+];
+/** With more clusters than this, the sidebar has no links to individual clusters. */
+const LISTED_CLUSTERS_MAX = 8;
 
 export function App(): JSX.Element {
   const live = useLive();
   const controller = live.overview?.controller;
+  const hasContent = live.synced || live.machines.length > 0;
   if (live.signIn && !live.session)
     return (
       <main>
@@ -56,26 +60,26 @@ export function App(): JSX.Element {
     );
   return (
     <div className="shell">
-      <Side />
+      <Sidebar />
       <main>
         <Stack>
           {live.outage && (
             <Note tone="waiting" role="status">
-              <b>{live.synced ? "This is the last known state." : "Not connected."}</b> {live.outage.replace(/\.?$/, ".")} The web UI
-              reconnects by itself.
+              <b>{live.synced ? "This is the last known state." : "Not connected."}</b> {withFullStop(live.outage)} The web UI reconnects by
+              itself.
             </Note>
           )}
           {!live.outage && controller && controller.health !== Health.GOOD && <Note tone={toneOf(controller)}>{controller.message}</Note>}
           {live.signIn ? <SignIn /> : <FailedChanges />}
-          {/* A form keeps its content while its user signs in again. */}
-          <div hidden={Boolean(live.signIn)}>{live.synced || live.machines.length > 0 ? <Views /> : <Loading />}</div>
+          {/* The page stays mounted during a new sign-in, so its forms keep their values. */}
+          <div hidden={Boolean(live.signIn)}>{hasContent ? <Routes /> : <Loading />}</div>
         </Stack>
       </main>
     </div>
   );
 }
 
-function Views(): JSX.Element {
+function Routes(): JSX.Element {
   return (
     <Switch>
       <Route path="/" component={Home} />
@@ -104,19 +108,13 @@ function Views(): JSX.Element {
   );
 }
 
-function Side(): JSX.Element {
-  const live = useLive();
-  const [path] = useLocation();
+function Sidebar(): JSX.Element {
+  const { session } = useLive();
   const { setColorScheme } = useMantineColorScheme({ keepTransitions: true });
-  const other = useComputedColorScheme() === "dark" ? "light" : "dark";
-  const waiting = countTasks(live);
-  const isSingle = live.clusters.length === 1;
-  const below = isSingle || live.clusters.length > LISTED_MAX ? [] : live.clusters.map((it) => it.name);
-  const isBelow = below.some((name) => path === `/clusters/${name}`);
-  const section = isBelow ? path : `/${path.split("/")[1]}`.replace("/clusters", "/");
+  const otherScheme = useComputedColorScheme() === "dark" ? "light" : "dark";
   const signOut = (): void => {
     token.forget();
-    // The drafts of forms.
+    // Session storage holds the drafts of forms, which the next user must not see.
     sessionStorage.clear();
     location.reload();
   };
@@ -125,40 +123,18 @@ function Side(): JSX.Element {
       <div className="brand">
         <img src={logo} alt="" width={26} height={26} /> Ichor
       </div>
-      <nav aria-label="Sections">
-        {SECTIONS.filter(([href]) => href !== "/access" || href === section || live.accessRequests.length > 0).map(
-          ([href, label, Icon]) => (
-            <Fragment key={href}>
-              <Link href={href} aria-current={href === section ? "page" : undefined}>
-                <Icon size={18} aria-hidden /> {href === "/" && isSingle ? "Cluster" : label}
-                {href === "/" && waiting > 0 && <span className="status waiting">{waiting}</span>}
-              </Link>
-              {href === "/" &&
-                below.map((name) => (
-                  <Link
-                    key={name}
-                    href={`/clusters/${name}`}
-                    className="below"
-                    aria-current={path === `/clusters/${name}` ? "page" : undefined}
-                  >
-                    {name}
-                  </Link>
-                ))}
-            </Fragment>
-          ),
-        )}
-      </nav>
+      <Navigation />
       <Group gap={6} px={8} wrap="nowrap">
         <div style={{ flex: 1, minWidth: 0, maxWidth: "9rem" }}>
-          <Text size="sm" fw={600} truncate title={live.session?.user}>
-            {live.session?.user}
+          <Text size="sm" fw={600} truncate title={session?.user}>
+            {session?.user}
           </Text>
           <Text size="xs" c="dimmed" truncate>
-            {live.session?.namespace}
+            {session?.namespace}
           </Text>
         </div>
-        <ActionIcon variant="default" aria-label={`Use the ${other} theme`} onClick={() => setColorScheme(other)}>
-          {other === "dark" ? <IconMoon size={16} /> : <IconSun size={16} />}
+        <ActionIcon variant="default" aria-label={`Use the ${otherScheme} theme`} onClick={() => setColorScheme(otherScheme)}>
+          {otherScheme === "dark" ? <IconMoon size={16} /> : <IconSun size={16} />}
         </ActionIcon>
         {token.get() && (
           <ActionIcon variant="default" aria-label="Sign out" onClick={signOut}>
@@ -167,5 +143,44 @@ function Side(): JSX.Element {
         )}
       </Group>
     </header>
+  );
+}
+
+/** The links to the sections. The links to the clusters are nested under the overview. */
+function Navigation(): JSX.Element {
+  const live = useLive();
+  const [path] = useLocation();
+  const taskCount = countTasks(live);
+  const hasOneCluster = live.clusters.length === 1;
+  const listsClusters = !hasOneCluster && live.clusters.length <= LISTED_CLUSTERS_MAX;
+  const listedClusters = listsClusters ? live.clusters.map((cluster) => cluster.name) : [];
+
+  // The page of a cluster highlights the cluster's own link if there is one, and otherwise the
+  // overview.
+  const isListedClusterPage = listedClusters.some((name) => path === `/clusters/${name}`);
+  const currentHref = isListedClusterPage ? path : `/${path.split("/")[1]}`.replace("/clusters", "/");
+  const showsAccess = currentHref === "/access" || live.accessRequests.length > 0;
+  const sections = SECTIONS.filter(({ href }) => href !== "/access" || showsAccess);
+
+  const clusterLinks = listedClusters.map((name) => (
+    <Link key={name} href={`/clusters/${name}`} className="below" aria-current={path === `/clusters/${name}` ? "page" : undefined}>
+      {name}
+    </Link>
+  ));
+  return (
+    <nav aria-label="Sections">
+      {sections.map(({ href, label, Icon }) => {
+        const isOverview = href === "/";
+        return (
+          <Fragment key={href}>
+            <Link href={href} aria-current={href === currentHref ? "page" : undefined}>
+              <Icon size={18} aria-hidden /> {isOverview && hasOneCluster ? "Cluster" : label}
+              {isOverview && taskCount > 0 && <span className="status waiting">{taskCount}</span>}
+            </Link>
+            {isOverview && clusterLinks}
+          </Fragment>
+        );
+      })}
+    </nav>
   );
 }

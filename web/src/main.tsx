@@ -1,3 +1,5 @@
+// The entry point of the web UI. It connects to Ichor's server and renders the app.
+
 import "@mantine/core/styles.css";
 import "./style.css";
 import { Card, MantineProvider, createTheme } from "@mantine/core";
@@ -15,7 +17,9 @@ void start();
 addEventListener("hashchange", () => void start());
 document.addEventListener("visibilitychange", connect);
 
-// The content security policy allows no inline style elements, so style.css has the colours.
+// Mantine would add its CSS variables and global classes as inline style elements, which the
+// content security policy forbids. Both are therefore switched off, and style.css defines the
+// colours.
 createRoot(document.getElementById("root") ?? document.body).render(
   <StrictMode>
     <MantineProvider theme={theme} defaultColorScheme="auto" withCssVariables={false} withGlobalClasses={false}>

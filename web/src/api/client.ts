@@ -1,3 +1,5 @@
+// The clients for Ichor's Connect API, and the bearer token that they send with each request.
+
 import { Code, ConnectError, createClient, type Interceptor } from "@connectrpc/connect";
 import { createConnectTransport } from "@connectrpc/connect-web";
 import { AccessService } from "./generated/ichor/v1alpha1/access_pb";
@@ -18,30 +20,37 @@ export * from "./generated/ichor/v1alpha1/review_pb";
 export type { Policies } from "./generated/ichor/v1alpha1/settings_pb";
 export type { GetSessionResponse } from "./generated/ichor/v1alpha1/session_pb";
 
-const TOKEN = "ichor-token";
+const TOKEN_KEY = "ichor-token";
 
-/** A Kubernetes token stays in its tab. That of a link serves all tabs, and is worthless once `ichor ui` has ended. */
+/** The user's bearer token in the browser's storage. */
 export const token = {
-  get: (): string | null => sessionStorage.getItem(TOKEN) ?? localStorage.getItem(TOKEN),
-  paste: (text: string): void =>
-    sessionStorage.setItem(
-      TOKEN,
-      text
-        .trim()
-        .replace(/^Bearer\s+/i, "")
-        .replace(/[^\x21-\x7e]/g, ""),
-    ),
-  share: (text: string): void => localStorage.setItem(TOKEN, text),
+  get(): string | null {
+    return sessionStorage.getItem(TOKEN_KEY) ?? localStorage.getItem(TOKEN_KEY);
+  },
+  /** Stores a pasted Kubernetes token for this tab only. */
+  paste(text: string): void {
+    const withoutScheme = text.trim().replace(/^Bearer\s+/i, "");
+    const visibleAscii = withoutScheme.replace(/[^\x21-\x7e]/g, "");
+    sessionStorage.setItem(TOKEN_KEY, visibleAscii);
+  },
+  /**
+   * Stores the token from a one-time link for all tabs. The token may stay in the browser, because
+   * it becomes invalid when `ichor ui` exits.
+   */
+  share(text: string): void {
+    localStorage.setItem(TOKEN_KEY, text);
+  },
   forget(): void {
-    sessionStorage.removeItem(TOKEN);
-    localStorage.removeItem(TOKEN);
+    sessionStorage.removeItem(TOKEN_KEY);
+    localStorage.removeItem(TOKEN_KEY);
   },
 };
 
 const authorize: Interceptor = (next) => (request) => {
-  const text = token.get();
-  if (text) request.header.set("Authorization", `Bearer ${text}`);
-  // Then oauth2-proxy answers an ended session with 401, and not with its login page.
+  const bearerToken = token.get();
+  if (bearerToken) request.header.set("Authorization", `Bearer ${bearerToken}`);
+  // With this header, oauth2-proxy responds to an expired session with status 401 instead of its
+  // login page.
   request.header.set("Accept", "application/json");
   return next(request);
 };
@@ -62,9 +71,10 @@ export const api = {
   versions: createClient(VersionService, transport),
 };
 
-/** Returns the text of an error for a person. */
-export function explain(thrown: unknown): string {
+/** Returns the message to show to the user for a failed call. */
+export function errorMessage(thrown: unknown): string {
   const error = ConnectError.from(thrown);
+  // `fetch` reports a network failure as a TypeError.
   if (error.cause instanceof TypeError) return "Ichor's server does not respond.";
   return error.rawMessage;
 }

@@ -1,45 +1,67 @@
+// React hooks that read from the API, track calls and check the user's permissions.
+
 import { useEffect, useEffectEvent, useState } from "react";
-import { api, explain, type GetObjectResponse, type Machine } from "./client";
+import { api, errorMessage, type GetObjectResponse, type Machine } from "./client";
 import { useLive, type Kind } from "./live";
 
-/** The approved machines of a cluster. */
+const DETAILS_POLL_MS = 10_000;
+
+/** Returns the approved machines of a cluster. */
 export function useMembers(cluster: string): Machine[] {
-  return useLive().machines.filter((it) => it.cluster === cluster && it.approval === "Approved");
+  return useLive().machines.filter((machine) => machine.cluster === cluster && machine.approval === "Approved");
 }
 
-/** Reads the details of an object, and reads them again when `version` changes. The last answer stays during an outage. */
-export function useDetails(kind: Kind, name: string, version?: unknown): { details?: GetObjectResponse; error?: string } {
-  const [state, setState] = useState<{ name: string; details?: GetObjectResponse; error?: string }>({ name });
+interface DetailsResult {
+  details?: GetObjectResponse;
+  error?: string;
+}
+
+/**
+ * Reads the details of an object, and reads them again periodically and whenever `refreshKey`
+ * changes. If a read fails, the previous details are returned together with the error.
+ */
+export function useDetails(kind: Kind, name: string, refreshKey?: unknown): DetailsResult {
+  const [state, setState] = useState<DetailsResult & { name: string }>({ name });
   useEffect(() => {
     const stop = new AbortController();
+    const storeError = (error: unknown): void => {
+      if (stop.signal.aborted) return;
+      setState((previous) => {
+        const kept = previous.name === name ? previous : { name };
+        return { ...kept, error: errorMessage(error) };
+      });
+    };
     const read = (): void => {
       if (document.hidden) return;
-      api.objects.getObject({ object: { kind, name } }, { signal: stop.signal }).then(
-        (details) => setState({ name, details }),
-        (error) => stop.signal.aborted || setState((old) => ({ ...(old.name === name ? old : { name }), error: explain(error) })),
-      );
+      api.objects.getObject({ object: { kind, name } }, { signal: stop.signal }).then((details) => setState({ name, details }), storeError);
     };
     read();
-    // Events do not change the summary.
-    const timer = setInterval(read, 10_000);
+    // The details include Kubernetes Events. A new Event does not change `refreshKey`, so only
+    // polling finds it.
+    const timer = setInterval(read, DETAILS_POLL_MS);
     document.addEventListener("visibilitychange", read, { signal: stop.signal });
     return () => {
       stop.abort();
       clearInterval(timer);
     };
-  }, [kind, name, version]);
+  }, [kind, name, refreshKey]);
   return state.name === name ? state : {};
 }
 
-/** Calls `read` once for each `key`. Both fields are absent until it has ended. */
-export function useAnswer<T>(key: string, read: (signal: AbortSignal) => Promise<T>): { answer?: T; error?: string } {
-  const [state, setState] = useState<{ key: string; answer?: T; error?: string }>();
+/**
+ * Calls `read` on mount and whenever `key` changes. While the call is in progress, the result has
+ * neither `response` nor `error`.
+ */
+export function useResponse<T>(key: string, read: (signal: AbortSignal) => Promise<T>): { response?: T; error?: string } {
+  const [state, setState] = useState<{ key: string; response?: T; error?: string }>();
   const onRead = useEffectEvent(read);
   useEffect(() => {
     const stop = new AbortController();
     onRead(stop.signal).then(
-      (answer) => setState({ key, answer }),
-      (error) => stop.signal.aborted || setState({ key, error: explain(error) }),
+      (response) => setState({ key, response }),
+      (error) => {
+        if (!stop.signal.aborted) setState({ key, error: errorMessage(error) });
+      },
     );
     return () => stop.abort();
   }, [key]);
@@ -48,32 +70,37 @@ export function useAnswer<T>(key: string, read: (signal: AbortSignal) => Promise
 
 export interface Call {
   busy: boolean;
+  /** Why the last call failed. Empty if there is no error. */
   error: string;
   run: (work: () => Promise<unknown>) => void;
-  /** Drops the error. */
+  /** Clears the error. */
   dismiss: () => void;
 }
 
-/** Keeps the progress and the error of a call. */
+/** Tracks an API call that the user starts: whether the call is in progress, and why it failed. */
 export function useCall(): Call {
   const [state, setState] = useState({ busy: false, error: "" });
   const run = (work: () => Promise<unknown>): void => {
     setState({ busy: true, error: "" });
     work().then(
       () => setState({ busy: false, error: "" }),
-      (error) => setState({ busy: false, error: explain(error) }),
+      (error) => setState({ busy: false, error: errorMessage(error) }),
     );
   };
-  return { ...state, run, dismiss: () => setState((old) => ({ ...old, error: "" })) };
+  const dismiss = (): void => setState((previous) => ({ ...previous, error: "" }));
+  return { ...state, run, dismiss };
 }
 
-/** Returns why the user lacks one of these rights, such as "create talosoperations". */
-export function useRefusal(...rights: string[]): string | undefined {
+/**
+ * Checks permissions such as "create talosoperations". Returns the server's explanation for the
+ * first permission that the user lacks, or `undefined` if none is missing.
+ */
+export function useRefusal(...permissions: string[]): string | undefined {
   const { session } = useLive();
-  return rights.map((it) => session?.forbidden[it]).find(Boolean);
+  return permissions.map((permission) => session?.forbidden[permission]).find(Boolean);
 }
 
-/** Returns the time in milliseconds, and renders again each second. */
+/** Returns the current time in milliseconds, and re-renders the component every second. */
 export function useNow(): number {
   const [now, setNow] = useState(Date.now);
   useEffect(() => {

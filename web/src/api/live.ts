@@ -1,7 +1,10 @@
+// Keeps a live copy of Ichor's objects in the browser. One watch stream updates the copy, and
+// components read it with `useLive`.
+
 import { useSyncExternalStore } from "react";
 import {
   api,
-  explain,
+  errorMessage,
   isSignedOut,
   token,
   type GetSessionResponse,
@@ -10,7 +13,8 @@ import {
   type WatchObjectsResponse,
 } from "./client";
 
-const KINDS = {
+/** The field of `Objects` that lists each Kubernetes kind. */
+const LIST_OF_KIND = {
   TalosCluster: "clusters",
   TalosMachine: "machines",
   TalosOperation: "operations",
@@ -19,27 +23,34 @@ const KINDS = {
   TalosAccessRequest: "accessRequests",
   TalosEtcdBackup: "backups",
 } as const;
-export type Kind = keyof typeof KINDS;
-type Lists = Pick<Objects, (typeof KINDS)[Kind]>;
+export type Kind = keyof typeof LIST_OF_KIND;
+type Lists = Pick<Objects, (typeof LIST_OF_KIND)[Kind]>;
 type Named = { name: string; hostname?: string };
 
-/** Everything that the page knows. */
+/** The objects that the server has sent, and the state of the connection. */
 export interface Live extends Lists {
   session?: GetSessionResponse;
-  /** Absent until every kind has been read. */
+  /** The data behind `ichor status`. Absent until the server has read every kind. */
   overview?: Overview;
+  /** The kinds that the user may not list and watch. */
   forbidden: string[];
-  /** Whether the lists have been complete. */
+  /** Whether all objects have arrived at least once. Stays true during an outage. */
   synced: boolean;
-  /** Why the lists may be out of date. */
+  /** Why the lists may be out of date. Empty while the connection works. */
   outage: string;
-  /** Why the user has to sign in. */
+  /** Why the user has to sign in. Empty if no sign-in is needed. */
   signIn: string;
 }
 
-/** The server sends a message at least every 20 s. */
-const SILENCE = 50_000;
-const PAUSE_MAX = 10_000;
+/**
+ * A stream that is silent for this long is treated as broken. The server sends a message at least
+ * every 20 seconds.
+ */
+const SILENCE_TIMEOUT_MS = 50_000;
+const FIRST_RETRY_DELAY_MS = 500;
+const MAX_RETRY_DELAY_MS = 10_000;
+/** The minimum time between two renders while the first list of objects is still arriving. */
+const PARTIAL_PUBLISH_INTERVAL_MS = 300;
 
 let live: Live = {
   clusters: [],
@@ -56,7 +67,7 @@ let live: Live = {
 };
 const listeners = new Set<() => void>();
 
-function set(change: Partial<Live>): void {
+function updateLive(change: Partial<Live>): void {
   live = { ...live, ...change };
   for (const listener of listeners) listener();
 }
@@ -66,92 +77,146 @@ function subscribe(listener: () => void): () => void {
   return () => listeners.delete(listener);
 }
 
+/** Returns the live objects, and re-renders the component whenever they change. */
 export function useLive(): Live {
   return useSyncExternalStore(subscribe, () => live);
 }
 
-export const collator = new Intl.Collator("en", { numeric: true });
+const collator = new Intl.Collator("en", { numeric: true });
 
-/** Applies the messages of one stream. The lists from before stay until it has sent all objects. */
+function compareByName(left: Named, right: Named): number {
+  return collator.compare(left.hostname || left.name, right.hostname || right.name);
+}
+
+/**
+ * Collects the objects of one watch stream, and publishes them to `live`. After a reconnect, the
+ * previous lists stay visible until the new stream has sent all objects.
+ */
 class Mirror {
-  private objects = new Map<string, Map<string, Named>>();
+  private objectsByKind = new Map<string, Map<string, Named>>();
   private forbidden = new Set<string>();
-  private dirty = new Set<Kind>();
-  private shown = 0;
+  /** The kinds with changes that have not been published yet. */
+  private changedKinds = new Set<Kind>();
+  private machinesPublishedAt = 0;
 
-  apply({ objects, removed, restart, synced, outage }: WatchObjectsResponse): void {
-    for (const [kind, list] of Object.entries(KINDS) as [Kind, keyof Lists][]) {
-      const known = (restart ? undefined : this.objects.get(kind)) ?? new Map<string, Named>();
-      const [changed, gone] = [objects?.[list] ?? [], removed.filter((it) => it.kind === kind)];
+  apply(message: WatchObjectsResponse): void {
+    const { objects, synced, outage } = message;
+    this.applyObjects(message);
+    this.applyForbidden(message);
+    if (objects?.overview) updateLive({ overview: objects.overview });
+    if (outage !== live.outage) updateLive({ outage });
+    // The first list can be long, so it is published in parts while it arrives.
+    const isPartDue = !live.synced && Date.now() - this.machinesPublishedAt > PARTIAL_PUBLISH_INTERVAL_MS;
+    if (synced || isPartDue) this.publish(synced);
+  }
+
+  private applyObjects({ objects, removed, restart }: WatchObjectsResponse): void {
+    if (restart) this.objectsByKind.clear();
+    for (const [kind, list] of Object.entries(LIST_OF_KIND) as [Kind, keyof Lists][]) {
+      const known = this.objectsByKind.get(kind) ?? new Map<string, Named>();
+      const changed = objects?.[list] ?? [];
+      const deleted = removed.filter((reference) => reference.kind === kind);
       for (const object of changed) known.set(object.name, object);
-      for (const { name } of gone) known.delete(name);
-      this.objects.set(kind, known);
-      if (restart || changed.length + gone.length > 0) this.dirty.add(kind);
+      for (const { name } of deleted) known.delete(name);
+      this.objectsByKind.set(kind, known);
+      if (restart || changed.length > 0 || deleted.length > 0) this.changedKinds.add(kind);
     }
+  }
+
+  private applyForbidden({ objects, removed, restart }: WatchObjectsResponse): void {
     if (restart) this.forbidden.clear();
     for (const kind of objects?.forbidden ?? []) this.forbidden.add(kind);
-    for (const { kind, name } of removed) if (kind === "Forbidden") this.forbidden.delete(name);
-    if (objects?.overview) set({ overview: objects.overview });
-    if (outage !== live.outage) set({ outage });
-    // A long first list appears in parts.
-    if (synced || (!live.synced && Date.now() - this.shown > 300)) this.show(synced);
+    // When a kind becomes readable, the server removes an entry of the pseudo-kind "Forbidden". The
+    // entry's name is the readable kind.
+    for (const { kind, name } of removed) {
+      if (kind === "Forbidden") this.forbidden.delete(name);
+    }
   }
 
-  private show(synced: boolean): void {
-    const sorted = (kind: Kind): Named[] =>
-      [...(this.objects.get(kind)?.values() ?? [])].sort((a, b) => collator.compare(a.hostname || a.name, b.hostname || b.name));
-    const lists = Object.fromEntries([...this.dirty].map((kind) => [KINDS[kind], sorted(kind)]));
-    if (this.objects.get("TalosMachine")?.size) this.shown = Date.now();
-    this.dirty.clear();
-    set({ ...lists, forbidden: [...this.forbidden], synced });
+  private publish(synced: boolean): void {
+    const lists = Object.fromEntries([...this.changedKinds].map((kind) => [LIST_OF_KIND[kind], this.sortedObjects(kind)]));
+    if (this.objectsByKind.get("TalosMachine")?.size) this.machinesPublishedAt = Date.now();
+    this.changedKinds.clear();
+    updateLive({ ...lists, forbidden: [...this.forbidden], synced });
+  }
+
+  private sortedObjects(kind: Kind): Named[] {
+    const objects = this.objectsByKind.get(kind)?.values() ?? [];
+    return [...objects].sort(compareByName);
   }
 }
 
-let current = new AbortController();
+let connection = new AbortController();
 
-/** Opens the stream, and opens it again with growing pauses. A hidden tab has none: a browser allows only six connections to a server. */
+/**
+ * Closes the current watch stream and opens a new one. A hidden tab that already has all objects
+ * opens no stream, because a browser allows only six connections to a server.
+ */
 export function connect(): void {
-  current.abort();
-  current = new AbortController();
-  if (!document.hidden || !live.synced) void follow(current.signal);
+  connection.abort();
+  connection = new AbortController();
+  if (!document.hidden || !live.synced) void watchObjects(connection.signal);
 }
 
-async function follow(stopped: AbortSignal): Promise<void> {
-  for (let pause = 500; !stopped.aborted; pause = Math.min(pause * 2, PAUSE_MAX)) {
-    const silent = new AbortController();
-    const signal = AbortSignal.any([stopped, silent.signal]);
-    let timer = setTimeout(() => silent.abort(), SILENCE);
+/**
+ * Reads the watch stream, and reopens it with exponential backoff. Returns when `stopped` is
+ * aborted, when the user has to sign in, or when a hidden tab has all objects.
+ */
+async function watchObjects(stopped: AbortSignal): Promise<void> {
+  let retryDelay = FIRST_RETRY_DELAY_MS;
+  while (!stopped.aborted) {
+    const attempt = new AbortController();
+    const signal = AbortSignal.any([stopped, attempt.signal]);
+    let silenceTimer = setTimeout(() => attempt.abort(), SILENCE_TIMEOUT_MS);
     try {
-      set({ session: await api.session.getSession({}, { signal }), signIn: "" });
+      const session = await api.session.getSession({}, { signal });
+      updateLive({ session, signIn: "" });
       const mirror = new Mirror();
       for await (const message of api.objects.watchObjects({}, { signal })) {
-        clearTimeout(timer);
-        timer = setTimeout(() => silent.abort(), SILENCE);
-        if (message.synced) pause = 500;
+        clearTimeout(silenceTimer);
+        silenceTimer = setTimeout(() => attempt.abort(), SILENCE_TIMEOUT_MS);
+        if (message.synced) retryDelay = FIRST_RETRY_DELAY_MS;
         mirror.apply(message);
-        if (message.synced && document.hidden) return silent.abort();
+        if (message.synced && document.hidden) {
+          attempt.abort();
+          return;
+        }
       }
     } catch (error) {
       if (stopped.aborted) return;
-      // A proxy may have a new token at the next attempt.
-      if (isSignedOut(error) && (pause > 500 || !live.session)) return set({ signIn: explain(error), outage: "" });
-      if (!isSignedOut(error)) set({ outage: silent.signal.aborted ? "The server has stopped responding." : explain(error) });
+      if (isSignedOut(error)) {
+        // An existing session gets one retry before the user must sign in again, because a login
+        // proxy may have renewed its token by then.
+        const hasRetried = retryDelay > FIRST_RETRY_DELAY_MS;
+        if (hasRetried || !live.session) {
+          updateLive({ signIn: errorMessage(error), outage: "" });
+          return;
+        }
+      } else {
+        updateLive({ outage: attempt.signal.aborted ? "The server has stopped responding." : errorMessage(error) });
+      }
     } finally {
-      clearTimeout(timer);
+      clearTimeout(silenceTimer);
     }
-    await new Promise((resolve) => setTimeout(resolve, pause));
+    await new Promise((resolve) => setTimeout(resolve, retryDelay));
+    retryDelay = Math.min(retryDelay * 2, MAX_RETRY_DELAY_MS);
   }
 }
 
-/** Uses the code of a one-time link, if the address has one, and connects. */
+/** Connects to the server. If the URL is a one-time link, first exchanges its code for a token. */
 export async function start(): Promise<void> {
   const code = new URLSearchParams(location.hash.slice(1)).get("login");
   if (code) {
     history.replaceState(null, "", location.pathname + location.search);
     try {
-      token.share((await api.session.login({ code })).token);
+      const response = await api.session.login({ code });
+      token.share(response.token);
     } catch (error) {
-      if (!token.get()) return set({ signIn: explain(error) });
+      // If the link is invalid, a token from an earlier sign-in may still work.
+      if (!token.get()) {
+        updateLive({ signIn: errorMessage(error) });
+        return;
+      }
     }
   }
   connect();

@@ -1,19 +1,25 @@
+// A React hook that follows a server stream, such as a machine's log, and reconnects when it ends.
+
 import { Code, ConnectError } from "@connectrpc/connect";
 import { useDocumentVisibility } from "@mantine/hooks";
 import { useEffect, useEffectEvent, useState } from "react";
-import { explain } from "./client";
+import { errorMessage } from "./client";
 
-const PAUSE = 3000;
+const RETRY_DELAY_MS = 3000;
 
+/** Why a stream is not delivering messages. */
 export interface Interruption {
   text: string;
-  /** Whether the user lacks the right, so that it is not tried again. */
+  /** Whether the user lacks permission. In that case the stream is not retried. */
   refused: boolean;
 }
 
 /**
- * Reads a stream while the page is visible, and opens it again when it ends or `key` changes. An empty key reads nothing.
- * `receive` learns whether a message is the first of its stream.
+ * Reads a stream while the browser tab is visible, and reopens it when it ends or `key` changes. An
+ * empty key opens no stream. Returns the current interruption, if any.
+ *
+ * `receive` is called for each message. `isFirst` is true for the first message after each
+ * (re)connect.
  */
 export function useStream<T>(
   key: string,
@@ -40,10 +46,10 @@ export function useStream<T>(
         } catch (thrown) {
           if (stop.signal.aborted) return;
           const refused = ConnectError.from(thrown).code === Code.PermissionDenied;
-          setFailure({ key, text: explain(thrown), refused });
+          setFailure({ key, text: errorMessage(thrown), refused });
           if (refused) return;
         }
-        await new Promise((resolve) => setTimeout(resolve, PAUSE));
+        await new Promise((resolve) => setTimeout(resolve, RETRY_DELAY_MS));
       }
     };
     void read();

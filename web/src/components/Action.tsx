@@ -1,3 +1,5 @@
+// Buttons and menu entries that check the user's permissions, and the dialogs that they open.
+
 import { Button, Group, Menu, Modal, Text, Tooltip } from "@mantine/core";
 import { IconChevronDown } from "@tabler/icons-react";
 import { createContext, useContext, useId, useRef, useState, type JSX, type ReactNode } from "react";
@@ -6,21 +8,31 @@ import { useLive } from "../api/live";
 
 interface GuardedProps {
   label: string;
-  /** The rights that it needs, such as "create talosoperations". */
+  /** The permissions that the action requires, such as "create talosoperations". */
   needs: string[];
-  /** Why it cannot be used now. */
+  /** If set, the action is disabled, and this text tells the user why. */
   unless?: string | false;
   look?: "primary" | "danger";
   size?: "xs";
   busy?: boolean;
-  /** Tells it from other buttons with this label. */
+  /** The accessible name, which distinguishes buttons that have the same label. */
   name?: string;
 }
 
-/** A button that stays visible, with the reason, when it cannot be used. */
-export function Guarded({ label, needs, unless, look, size, busy, name, onClick }: GuardedProps & { onClick: () => void }): JSX.Element {
-  const [why, id] = [useRefusal(...needs) ?? unless, useId()];
-  if (!why)
+/** A button that is disabled, with the reason in a tooltip, when its action is not available. */
+export function GuardedButton({
+  label,
+  needs,
+  unless,
+  look,
+  size,
+  busy,
+  name,
+  onClick,
+}: GuardedProps & { onClick: () => void }): JSX.Element {
+  const disabledReason = useRefusal(...needs) ?? unless;
+  const reasonId = useId();
+  if (!disabledReason)
     return (
       <Button
         variant={look === "primary" ? "filled" : "default"}
@@ -36,43 +48,40 @@ export function Guarded({ label, needs, unless, look, size, busy, name, onClick 
   return (
     <>
       <Tooltip
-        label={why}
+        label={disabledReason}
         multiline
         maw={300}
         withinPortal={false}
         floatingStrategy="fixed"
         events={{ hover: true, focus: true, touch: true }}
       >
-        <Button variant="default" size={size} aria-label={name} data-disabled aria-disabled aria-describedby={id}>
+        <Button variant="default" size={size} aria-label={name} data-disabled aria-disabled aria-describedby={reasonId}>
           {label}
         </Button>
       </Tooltip>
-      <span id={id} hidden>
-        {why}
+      <span id={reasonId} hidden>
+        {disabledReason}
       </span>
     </>
   );
 }
 
-const Close = createContext((): void => undefined);
+const CloseContext = createContext((): void => undefined);
 
-/** Returns the function that closes the dialog. */
-export function useClose(): () => void {
-  return useContext(Close);
+/** Returns the function that closes the surrounding dialog. */
+export function useCloseDialog(): () => void {
+  return useContext(CloseContext);
 }
 
-function Dialog({
-  title,
-  opened,
-  close,
-  children,
-}: {
+interface DialogProps {
   title: string;
   opened: boolean;
   close: () => void;
   children: ReactNode;
-}): JSX.Element {
-  // It keeps its content while its user signs in again.
+}
+
+function Dialog({ title, opened, close, children }: DialogProps): JSX.Element {
+  // During a new sign-in the dialog is hidden but stays mounted, so its form keeps its values.
   const isShown = !useLive().signIn;
   return (
     <Modal.Root
@@ -97,22 +106,22 @@ function Dialog({
           <Modal.CloseButton aria-label="Close the dialog" />
         </Modal.Header>
         <Modal.Body>
-          <Close value={close}>{opened && children}</Close>
+          <CloseContext value={close}>{opened && children}</CloseContext>
         </Modal.Body>
       </Modal.Content>
     </Modal.Root>
   );
 }
 
-/** A button or an entry of a menu, with its dialog. */
-export type Choice = GuardedProps & { title: string; children: ReactNode };
+/** Describes a button or a menu entry, and the title and content of the dialog that it opens. */
+export type ActionProps = GuardedProps & { title: string; children: ReactNode };
 
 /** A button that opens a dialog. */
-export function Action({ title, children, ...button }: Choice): JSX.Element {
+export function Action({ title, children, ...button }: ActionProps): JSX.Element {
   const [opened, setOpened] = useState(false);
   return (
     <>
-      <Guarded {...button} onClick={() => setOpened(true)} />
+      <GuardedButton {...button} onClick={() => setOpened(true)} />
       <Dialog title={title} opened={opened} close={() => setOpened(false)}>
         {children}
       </Dialog>
@@ -120,13 +129,13 @@ export function Action({ title, children, ...button }: Choice): JSX.Element {
   );
 }
 
-/** The menu of rare and destructive actions. */
-export function More({ choices, name }: { choices: Choice[]; name?: string }): JSX.Element {
-  const [label, setLabel] = useState("");
+/** The "More" menu, which holds rare and destructive actions. Each entry opens a dialog. */
+export function MoreMenu({ choices, name }: { choices: ActionProps[]; name?: string }): JSX.Element {
+  const [chosenLabel, setChosenLabel] = useState("");
   const button = useRef<HTMLButtonElement>(null);
-  const chosen = choices.find((it) => it.label === label);
+  const chosen = choices.find((choice) => choice.label === chosenLabel);
   const close = (): void => {
-    setLabel("");
+    setChosenLabel("");
     setTimeout(() => button.current?.focus());
   };
   return (
@@ -138,8 +147,8 @@ export function More({ choices, name }: { choices: Choice[]; name?: string }): J
           </Button>
         </Menu.Target>
         <Menu.Dropdown maw="18rem">
-          {choices.map((it) => (
-            <Entry key={it.label} choice={it} choose={() => setLabel(it.label)} />
+          {choices.map((choice) => (
+            <MenuEntry key={choice.label} choice={choice} choose={() => setChosenLabel(choice.label)} />
           ))}
         </Menu.Dropdown>
       </Menu>
@@ -150,9 +159,9 @@ export function More({ choices, name }: { choices: Choice[]; name?: string }): J
   );
 }
 
-function Entry({ choice, choose }: { choice: Choice; choose: () => void }): JSX.Element {
-  const why = useRefusal(...choice.needs) ?? choice.unless;
-  if (!why)
+function MenuEntry({ choice, choose }: { choice: ActionProps; choose: () => void }): JSX.Element {
+  const disabledReason = useRefusal(...choice.needs) ?? choice.unless;
+  if (!disabledReason)
     return (
       <Menu.Item c={choice.look === "danger" ? "var(--failed)" : undefined} onClick={choose}>
         {choice.label}
@@ -161,27 +170,24 @@ function Entry({ choice, choose }: { choice: Choice; choose: () => void }): JSX.
   return (
     <Menu.Item aria-disabled closeMenuOnClick={false} c="dimmed" style={{ cursor: "not-allowed" }}>
       {choice.label}
-      <Text size="xs">{why}</Text>
+      <Text size="xs">{disabledReason}</Text>
     </Menu.Item>
   );
 }
 
-/** The last line of a form in a dialog. */
-export function Buttons({
-  label,
-  busy,
-  danger,
-  disabled,
-  back,
-}: {
-  /** Without it, there is nothing to send. */
+interface DialogButtonsProps {
+  /** The label of the submit button. Without a label, there is no submit button. */
   label?: string;
   busy: boolean;
   danger?: boolean;
   disabled?: boolean;
+  /** If set, a "Back" button that calls this function replaces the "Close" button. */
   back?: () => void;
-}): JSX.Element {
-  const close = useClose();
+}
+
+/** The buttons at the bottom of a form in a dialog. */
+export function DialogButtons({ label, busy, danger, disabled, back }: DialogButtonsProps): JSX.Element {
+  const close = useCloseDialog();
   return (
     <Group justify="end" gap="xs">
       <Button variant="default" onClick={back ?? close}>

@@ -1,62 +1,83 @@
+// The form with which a user reviews and confirms a change. It calls the API twice: first to get a
+// review of the change, and then with the user's confirmation to make the change.
+
 import { Code, ConnectError } from "@connectrpc/connect";
 import { Stack, TextInput } from "@mantine/core";
 import { useEffect, useEffectEvent, useState, type JSX, type ReactNode } from "react";
 import type { Review } from "../api/client";
 import { useCall } from "../api/hooks";
-import { Buttons, useClose } from "./Action";
+import { DialogButtons, useCloseDialog } from "./Action";
 import { Failure, Loading } from "./Page";
 import { Reviewed } from "./Reviewed";
 
 interface Props<T> {
-  /** Returns a review without a confirmation, and makes the change with one. */
+  /**
+   * The API call. Without a confirmation it only returns a review. With a confirmation it makes the
+   * change.
+   */
   call: (confirmation?: { digest: string; answers: string[] }) => Promise<T>;
-  /** The label of the last button. */
+  /** The label of the button that confirms the change. */
   verb: string;
-  /** The label of the button below the fields. */
-  first?: string;
+  /** The label of the button that submits the fields and requests the review. */
+  reviewLabel?: string;
   danger?: boolean;
-  /** Replaces the server's description of an operation. */
+  /** A text to show instead of the server's description of the change. */
   intro?: string;
-  /** Whether the YAML is shown without a click. */
+  /** Whether the YAML in the review is expanded from the start. */
   showsYaml?: boolean;
-  done?: (answer: T) => void;
-  /** The fields that are filled in before the review. */
+  /** Called with the server's response after the change has been made. */
+  done?: (response: T) => void;
+  /** The fields to fill in before the review. Without fields, the review is requested at once. */
   children?: ReactNode;
 }
 
-/** A long review is read from its start. */
-function focus(input: HTMLInputElement | null): void {
+/** Focuses an input without scrolling to it, so that the user reads a long review from the top. */
+function focusInPlace(input: HTMLInputElement | null): void {
   input?.focus({ preventScroll: true });
 }
 
-/** Shows what a change would do, asks the server's questions, and makes it. */
+/** Shows what a change would do, asks the server's questions, and then makes the change. */
 export function Confirm<T extends { review?: Review }>(props: Props<T>): JSX.Element {
-  const { call, verb, first = "Review", danger, intro, showsYaml, done, children } = props;
-  const [confirmed, setConfirmed] = useState<string[]>([]);
+  const { call, verb, reviewLabel = "Review", danger, intro, showsYaml, done, children: fields } = props;
+  const [confirmedFindings, setConfirmedFindings] = useState<string[]>([]);
   const [review, setReview] = useState<Review>();
   const [answers, setAnswers] = useState<string[]>([]);
-  const [{ busy, error, run, dismiss }, close] = [useCall(), useClose()];
+  const { busy, error, run, dismiss } = useCall();
+  const close = useCloseDialog();
+
   const send = (): void =>
     run(async () => {
-      const answer = await call(review && { digest: review.digest, answers }).catch((thrown: unknown) => {
-        // What was shown no longer holds.
+      const confirmation = review && { digest: review.digest, answers };
+      const response = await call(confirmation).catch((thrown: unknown) => {
+        // The server aborts if the change no longer matches the review, so the user must review it
+        // again.
         if (ConnectError.from(thrown).code === Code.Aborted) setReview(undefined);
         throw thrown;
       });
       setAnswers([]);
-      setConfirmed([]);
-      if (answer.review) return setReview(answer.review);
+      setConfirmedFindings([]);
+      if (response.review) {
+        setReview(response.review);
+        return;
+      }
       close();
-      done?.(answer);
+      done?.(response);
     });
-  const open = useEffectEvent(() => children ?? send());
-  useEffect(() => void open(), []);
-  const isConfirmed = review?.plan?.findings.every((text) => confirmed.includes(text)) ?? true;
-  const isAnswered = review?.questions.every((_, at) => answers[at]?.trim()) && isConfirmed && !review.refusal;
-  const back = (): void => run(() => Promise.resolve(setReview(undefined)));
+  const onMount = useEffectEvent(() => {
+    if (fields === undefined || fields === null) send();
+  });
+  useEffect(() => onMount(), []);
+  // Going through `run` also clears the error of the last call.
+  const backToFields = (): void => run(() => Promise.resolve(setReview(undefined)));
+
+  const areFindingsConfirmed = review?.plan?.findings.every((finding) => confirmedFindings.includes(finding)) ?? true;
+  const areQuestionsAnswered = review?.questions.every((_question, index) => answers[index]?.trim());
+  const canConfirm = areQuestionsAnswered && areFindingsConfirmed && !review?.refusal;
+  // If Flux or Argo CD owns the object, the review itself explains why nothing is written.
+  const refusal = review?.owner ? undefined : review?.refusal;
   return (
     <form
-      // An error is about the values that were sent.
+      // An error refers to the values that were sent, so any edit clears it.
       onChange={dismiss}
       onSubmit={(event) => {
         event.preventDefault();
@@ -66,38 +87,47 @@ export function Confirm<T extends { review?: Review }>(props: Props<T>): JSX.Ele
     >
       <Stack>
         {review ? (
-          <Reviewed review={review} intro={intro} showsYaml={showsYaml} confirmed={confirmed} confirm={setConfirmed} />
+          <Reviewed review={review} intro={intro} showsYaml={showsYaml} confirmed={confirmedFindings} confirm={setConfirmedFindings} />
         ) : (
-          (children ?? (busy && <Loading />))
+          (fields ?? (busy && <Loading />))
         )}
-        {!review?.refusal &&
-          review?.questions.map((question, at) => (
-            <TextInput
-              key={question}
-              label={question}
-              value={answers[at] ?? ""}
-              autoComplete="off"
-              autoCapitalize="off"
-              spellCheck={false}
-              ref={at === 0 ? focus : undefined}
-              onChange={(event) =>
-                setAnswers(review.questions.map((_, other) => (other === at ? event.target.value : (answers[other] ?? ""))))
-              }
-            />
-          ))}
-        <Failure error={error || (review?.owner ? undefined : review?.refusal)} />
+        {review && !review.refusal && <Questions questions={review.questions} answers={answers} onChange={setAnswers} />}
+        <Failure error={error || refusal} />
         {review ? (
-          <Buttons
+          <DialogButtons
             label={review.owner ? undefined : verb}
             busy={busy}
             danger={danger}
-            disabled={!isAnswered}
-            back={children ? back : undefined}
+            disabled={!canConfirm}
+            back={fields ? backToFields : undefined}
           />
         ) : (
-          <Buttons label={children ? first : "Review again"} busy={busy} />
+          <DialogButtons label={fields ? reviewLabel : "Review again"} busy={busy} />
         )}
       </Stack>
     </form>
   );
+}
+
+interface QuestionsProps {
+  questions: string[];
+  answers: string[];
+  onChange: (answers: string[]) => void;
+}
+
+/** One text input for each question that the user must answer to confirm the change. */
+function Questions({ questions, answers, onChange }: QuestionsProps): ReactNode {
+  const currentAnswers = questions.map((_question, index) => answers[index] ?? "");
+  return questions.map((question, index) => (
+    <TextInput
+      key={question}
+      label={question}
+      value={currentAnswers[index]}
+      autoComplete="off"
+      autoCapitalize="off"
+      spellCheck={false}
+      ref={index === 0 ? focusInPlace : undefined}
+      onChange={(event) => onChange(currentAnswers.with(index, event.target.value))}
+    />
+  ));
 }

@@ -1,19 +1,22 @@
+// Components that show the details of an object: facts, diffs, YAML, tables, conditions and Events.
+
 import { Button, Code, CopyButton, Group, Stack, Table, Text } from "@mantine/core";
 import { Fragment, type JSX, type ReactNode } from "react";
-import type { Fact, GetObjectResponse } from "../api/client";
+import type { Condition, Fact, GetObjectResponse } from "../api/client";
 import { useNow } from "../api/hooks";
 import { useLive } from "../api/live";
-import { duration, sentence, withoutRepetition, words } from "../text";
-import { Row, Section } from "./Page";
+import { asSentence, formatDuration, humanize, withoutRepetition } from "../text";
+import { Dimmed, Row, Section, type Tone } from "./Page";
 
+/** A list of labels with their values. Facts without a value are left out. */
 export function Facts({ facts }: { facts: Pick<Fact, "label" | "values">[] }): ReactNode {
-  const shown = facts.filter((it) => it.values.some(Boolean));
+  const shown = facts.filter((fact) => fact.values.some(Boolean));
   return (
     shown.length > 0 && (
       <dl className="facts">
-        {shown.map((fact, at) => (
-          <Fragment key={at}>
-            <dt>{words(fact.label)}</dt>
+        {shown.map((fact, index) => (
+          <Fragment key={index}>
+            <dt>{humanize(fact.label)}</dt>
             <dd>{fact.values.join("\n")}</dd>
           </Fragment>
         ))}
@@ -30,27 +33,37 @@ export function Preformatted({ label, text }: { label: string; text: string }): 
   );
 }
 
-/** Colours the values in lines such as `path: old -> new`. */
+/** Shows a diff, and colours the old and the new value in lines of the form `path: old -> new`. */
 export function Diff({ text }: { text: string }): JSX.Element {
+  const lines = text.split(/(?<=\n)/);
   return (
     <pre className="text" tabIndex={0} role="group" aria-label="Differences">
-      {text.split(/(?<=\n)/).map((line, at) => {
-        const [start, arrow] = [line.indexOf(": ") + 2, line.indexOf(" -> ")];
-        if (start < 2 || arrow < start) return line;
-        return (
-          <Fragment key={at}>
-            {line.slice(0, start)}
-            <span className="tone failed">{line.slice(start, arrow)}</span>
-            {" -> "}
-            <span className="tone good">{line.slice(arrow + 4)}</span>
-          </Fragment>
-        );
-      })}
+      {lines.map((line, index) => (
+        <DiffLine key={index} line={line} />
+      ))}
     </pre>
   );
 }
 
-export function Copy({ text, label = "Copy" }: { text: string; label?: string }): JSX.Element {
+const DIFF_COLON = ": ";
+const DIFF_ARROW = " -> ";
+
+function DiffLine({ line }: { line: string }): ReactNode {
+  const colonStart = line.indexOf(DIFF_COLON);
+  const oldValueStart = colonStart + DIFF_COLON.length;
+  const arrowStart = line.indexOf(DIFF_ARROW);
+  if (colonStart < 0 || arrowStart < oldValueStart) return line;
+  return (
+    <>
+      {line.slice(0, oldValueStart)}
+      <span className="tone failed">{line.slice(oldValueStart, arrowStart)}</span>
+      {DIFF_ARROW}
+      <span className="tone good">{line.slice(arrowStart + DIFF_ARROW.length)}</span>
+    </>
+  );
+}
+
+export function CopyTextButton({ text, label = "Copy" }: { text: string; label?: string }): JSX.Element {
   return (
     <CopyButton value={text}>
       {({ copied, copy }) => (
@@ -62,10 +75,11 @@ export function Copy({ text, label = "Copy" }: { text: string; label?: string })
   );
 }
 
-/** A command of ichor, for what the page cannot do. */
+/** Shows a CLI command with a copy button, for a task that the web UI cannot do itself. */
 export function Command({ label, args }: { label: string; args: string }): JSX.Element {
   const namespace = useLive().session?.namespace;
-  const text = `ichor ${args}${namespace && namespace !== "ichor-system" ? ` -n ${namespace}` : ""}`;
+  const namespaceFlag = namespace && namespace !== "ichor-system" ? ` -n ${namespace}` : "";
+  const text = `ichor ${args}${namespaceFlag}`;
   return (
     <div>
       <Text size="sm" c="dimmed" mb={2}>
@@ -75,7 +89,7 @@ export function Command({ label, args }: { label: string; args: string }): JSX.E
         <Code flex={1} py={6}>
           {text}
         </Code>
-        <Copy text={text} label={`Copy: ${label}`} />
+        <CopyTextButton text={text} label={`Copy: ${label}`} />
       </Group>
     </div>
   );
@@ -89,7 +103,7 @@ export function Yaml({ text, open }: { text: string; open?: boolean }): ReactNod
         <Stack gap="xs" mt="xs">
           <Preformatted label="YAML" text={text} />
           <Group>
-            <Copy text={text} />
+            <CopyTextButton text={text} />
           </Group>
         </Stack>
       </details>
@@ -97,46 +111,46 @@ export function Yaml({ text, open }: { text: string; open?: boolean }): ReactNod
   );
 }
 
+/** Shows how long ago a timestamp was, such as `5 min ago`, and updates every second. */
 export function Ago({ time }: { time: string }): ReactNode {
   const now = useNow();
   return (
     time && (
       <time dateTime={time} title={new Date(time).toLocaleString()} style={{ whiteSpace: "nowrap" }}>
-        {duration(now - Date.parse(time))} ago
+        {formatDuration(now - Date.parse(time))} ago
       </time>
     )
   );
 }
 
-/** A phone leaves out the columns that are `wide`. */
-export type Column<T> = [string, (row: T) => ReactNode, "wide"?];
+/** A column of a `List`. Columns with the class `wide` are hidden on narrow screens. */
+export type Column<T> = [heading: string, renderCell: (row: T) => ReactNode, className?: "wide"];
 
-export function List<T extends { name: string }>({
-  label,
-  rows,
-  columns,
-}: {
+interface ListProps<T> {
   label?: string;
   rows: T[];
   columns: Column<T>[];
-}): JSX.Element {
+}
+
+/** A table with one row for each object. */
+export function List<T extends { name: string }>({ label, rows, columns }: ListProps<T>): JSX.Element {
   return (
     <Table verticalSpacing="xs" highlightOnHover aria-label={label}>
       <Table.Thead>
         <Table.Tr>
-          {columns.map(([label, , wide]) => (
-            <Table.Th key={label} className={wide}>
-              {label}
+          {columns.map(([heading, , className]) => (
+            <Table.Th key={heading} className={className}>
+              {heading}
             </Table.Th>
           ))}
         </Table.Tr>
       </Table.Thead>
       <Table.Tbody>
-        {rows.map((row, at) => (
-          <Table.Tr key={`${at} ${row.name}`}>
-            {columns.map(([label, cell, wide]) => (
-              <Table.Td key={label} className={wide}>
-                {cell(row)}
+        {rows.map((row, index) => (
+          <Table.Tr key={`${index} ${row.name}`}>
+            {columns.map(([heading, renderCell, className]) => (
+              <Table.Td key={heading} className={className}>
+                {renderCell(row)}
               </Table.Td>
             ))}
           </Table.Tr>
@@ -146,67 +160,85 @@ export function List<T extends { name: string }>({
   );
 }
 
-/** The first two repeat Ready for other tools. The others only store data for the controller. */
-const FOR_PROGRAMS = ["Reconciling", "Stalled", "ChangeAssessed", "FailedChecks", "FailedPatches", "HadNoNameServer"];
+/**
+ * Condition types that are not meant for users. Reconciling and Stalled repeat Ready for other
+ * tools, and the rest only store data for the controller.
+ */
+const HIDDEN_CONDITIONS = ["Reconciling", "Stalled", "ChangeAssessed", "FailedChecks", "FailedPatches", "HadNoNameServer"];
 
-/** A condition repeats neither the texts that the page has `said` above, nor an earlier condition. */
-export function Conditions({ details, said }: { details: GetObjectResponse; said: string[] }): JSX.Element {
-  const shown = details.conditions
-    .filter(({ type }) => !FOR_PROGRAMS.includes(type))
-    .map((condition, at, all) => {
-      const earlier = all.slice(0, at).map(({ message }) => message);
-      return { ...condition, message: withoutRepetition(condition.message, [...said, ...earlier]) };
-    });
+/**
+ * Lists the conditions of an object. Each message omits the clauses that are in `alreadyShown` or
+ * in the message of an earlier condition.
+ */
+export function Conditions({ details, alreadyShown }: { details: GetObjectResponse; alreadyShown: string[] }): JSX.Element {
+  const conditions = details.conditions.filter(({ type }) => !HIDDEN_CONDITIONS.includes(type));
   return (
     <Section title="Conditions">
       <div className="rows">
-        {shown.map((it) => (
-          <Row
-            key={it.type}
-            tone={it.type !== "Ready" ? "inactive" : it.status === "True" ? "good" : "waiting"}
-            title={it.status === "True" ? words(it.type) : `${words(it.type)}: ${it.status === "False" ? "no" : "not known"}`}
-            about={it.message ? sentence(it.message) : it.reason !== it.type && words(it.reason)}
-          >
-            <Text size="xs" c="dimmed">
-              <Ago time={it.time} />
-            </Text>
-          </Row>
-        ))}
-        {shown.length === 0 && (
-          <Text size="sm" c="dimmed">
-            Ichor has not reported any.
-          </Text>
-        )}
+        {conditions.map((condition, index) => {
+          const earlierMessages = conditions.slice(0, index).map((earlier) => earlier.message);
+          const message = withoutRepetition(condition.message, [...alreadyShown, ...earlierMessages]);
+          const reason = condition.reason !== condition.type && humanize(condition.reason);
+          return (
+            <Row
+              key={condition.type}
+              tone={conditionTone(condition)}
+              title={conditionTitle(condition)}
+              about={message ? asSentence(message) : reason}
+            >
+              <Text size="xs" c="dimmed">
+                <Ago time={condition.time} />
+              </Text>
+            </Row>
+          );
+        })}
+        {conditions.length === 0 && <Dimmed>Ichor has not reported any.</Dimmed>}
       </div>
     </Section>
   );
 }
 
-/** An Event does not repeat the text that the page has `said` above. */
-export function Events({ details, shown = 50, said }: { details?: GetObjectResponse; shown?: number; said?: string }): ReactNode {
+function conditionTone({ type, status }: Condition): Tone {
+  if (type !== "Ready") return "inactive";
+  return status === "True" ? "good" : "waiting";
+}
+
+function conditionTitle({ type, status }: Condition): string {
+  if (status === "True") return humanize(type);
+  return `${humanize(type)}: ${status === "False" ? "no" : "not known"}`;
+}
+
+interface EventsProps {
+  details?: GetObjectResponse;
+  limit?: number;
+  /** A message that the page already shows. An Event with this message shows only its reason. */
+  alreadyShown?: string;
+}
+
+/** Shows the latest Kubernetes Events of an object, followed by the object's YAML. */
+export function Events({ details, limit = 50, alreadyShown }: EventsProps): ReactNode {
+  if (!details) return null;
   return (
-    details && (
-      <Stack>
-        {details.events.length > 0 && (
-          <Section title="Events">
-            <div className="rows">
-              {details.events.slice(0, shown).map((it, at) => (
-                <Row
-                  key={at}
-                  tone={it.warning ? "waiting" : "inactive"}
-                  title={words(it.reason)}
-                  about={it.message !== said && sentence(it.message)}
-                >
-                  <Text size="xs" c="dimmed">
-                    <Ago time={it.time} />
-                  </Text>
-                </Row>
-              ))}
-            </div>
-          </Section>
-        )}
-        <Yaml text={details.yaml} />
-      </Stack>
-    )
+    <Stack>
+      {details.events.length > 0 && (
+        <Section title="Events">
+          <div className="rows">
+            {details.events.slice(0, limit).map((event, index) => (
+              <Row
+                key={index}
+                tone={event.warning ? "waiting" : "inactive"}
+                title={humanize(event.reason)}
+                about={event.message !== alreadyShown && asSentence(event.message)}
+              >
+                <Text size="xs" c="dimmed">
+                  <Ago time={event.time} />
+                </Text>
+              </Row>
+            ))}
+          </div>
+        </Section>
+      )}
+      <Yaml text={details.yaml} />
+    </Stack>
   );
 }

@@ -1,93 +1,110 @@
+// Shows the machines of a cluster as coloured tiles, grouped by role.
+
 import { Group, Stack, Text } from "@mantine/core";
 import type { JSX } from "react";
 import { Link } from "wouter";
 import { Health, type Machine, type Operation } from "../api/client";
 import { useLive } from "../api/live";
-import { count, kubernetesOf, nameOf, standingOf } from "../text";
-import { Dimmed, To, toneOf, type Tone } from "./Page";
+import { formatCount, kubernetesVersionOf, nameOf, stateLabelOf } from "../text";
+import { Dimmed, TextLink, toneOf, type BadgeContent } from "./Page";
 import { stepOf } from "./progress";
 
-/** With more machines, tiles have no text. */
-const NAMED_MAX = 24;
-const SHOWN_MAX = 300;
+/** A group with more machines than this is drawn densely, with small tiles that have no text. */
+const LABELLED_TILES_MAX = 24;
+/** The maximum number of tiles in a group. */
+const TILES_MAX = 300;
 
 interface Props {
   cluster: string;
   machines: Machine[];
-  /** The operation that has begun and not ended. */
+  /** The cluster's operation that has begun and is not finished, if any. */
   operation?: Operation;
 }
 
-/** The approved machines of a cluster, each with its health or its step, and with the versions in which they differ. */
+/**
+ * Shows a tile for each machine, with its health or its step in the operation. The Talos and
+ * Kubernetes versions appear only if they differ between the machines.
+ */
 export function MachineMap({ cluster, machines, operation }: Props): JSX.Element {
-  if (useLive().forbidden.includes("TalosMachine")) return <Dimmed>You may not read the machines.</Dimmed>;
+  const { forbidden } = useLive();
+  if (forbidden.includes("TalosMachine")) return <Dimmed>You may not read the machines.</Dimmed>;
   if (machines.length === 0)
     return (
-      <Text size="sm" c="dimmed">
-        No machine is approved yet. <To href="/add">Add a machine</To>
-      </Text>
+      <Dimmed>
+        No machine is approved yet. <TextLink href="/add">Add a machine</TextLink>
+      </Dimmed>
     );
-  const entries = new Map(operation?.machines.map((it) => [it.name, it]));
-  const stateOf = (machine: Machine): [Tone, string] => {
-    const entry = entries.get(machine.name);
+
+  const operationEntries = new Map(operation?.machines.map((entry) => [entry.name, entry]));
+  const statusOf = (machine: Machine): BadgeContent => {
+    const entry = operationEntries.get(machine.name);
     const isFine = machine.state?.health === Health.GOOD || machine.state?.health === Health.WORKING;
-    // A step must not hide a fault, or a machine that is off.
+    // Show the operation's step only if that does not hide a fault or a powered-off machine.
     if (operation && entry && isFine) return stepOf(entry, operation);
-    return [toneOf(machine.state), standingOf(machine.state)];
+    return { tone: toneOf(machine.state), label: stateLabelOf(machine.state) };
   };
-  const isCalm = (it: Machine): boolean => it.state?.health === Health.GOOD && entries.get(it.name)?.phase !== "InProgress";
-  const differing = [(it: Machine): string => it.talosVersion, kubernetesOf].filter((version) => new Set(machines.map(version)).size > 1);
+  const isIdle = (machine: Machine): boolean =>
+    machine.state?.health === Health.GOOD && operationEntries.get(machine.name)?.phase !== "InProgress";
+
+  const talosDiffers = new Set(machines.map((machine) => machine.talosVersion)).size > 1;
+  const kubernetesDiffers = new Set(machines.map(kubernetesVersionOf)).size > 1;
+  const differingVersionsOf = (machine: Machine): string[] => {
+    const versions = [];
+    if (talosDiffers) versions.push(machine.talosVersion);
+    if (kubernetesDiffers) versions.push(kubernetesVersionOf(machine));
+    return versions;
+  };
+
   const groups = [
-    ["Control plane", machines.filter((it) => it.role === "controlplane")],
-    ["Worker", machines.filter((it) => it.role !== "controlplane")],
-  ] as const;
+    { noun: "control plane", members: machines.filter((machine) => machine.role === "controlplane") },
+    { noun: "worker", members: machines.filter((machine) => machine.role !== "controlplane") },
+  ].filter(({ members }) => members.length > 0);
   return (
     <Stack gap="sm">
-      {groups
-        .filter(([, all]) => all.length > 0)
-        .map(([role, all]) => {
-          const isDense = all.length > NAMED_MAX;
-          const { calm = [], notable = [] } = Object.groupBy(all, (it) => (isCalm(it) ? "calm" : "notable"));
-          const shown = isDense ? [...notable, ...calm].slice(0, SHOWN_MAX) : all;
-          return (
-            <div key={role}>
-              <Group justify="space-between" mb={4} fz="xs" c="dimmed">
-                {count(all.length, role.toLowerCase())}
-                {shown.length < all.length && <To href={`/machines?cluster=${cluster}`}>Show all</To>}
-              </Group>
-              <div className={isDense ? "map dense" : "map"}>
-                {shown.map((it) => (
-                  <Tile
-                    key={it.name}
-                    machine={it}
-                    state={stateOf(it)}
-                    versions={differing.map((version) => version(it))}
-                    isDense={isDense}
-                  />
-                ))}
-              </div>
+      {groups.map(({ noun, members }) => {
+        const isDense = members.length > LABELLED_TILES_MAX;
+        // A dense group may be cut off, so its busy and unhealthy machines come first.
+        const { idle = [], notable = [] } = Object.groupBy(members, (machine) => (isIdle(machine) ? "idle" : "notable"));
+        const shown = isDense ? [...notable, ...idle].slice(0, TILES_MAX) : members;
+        return (
+          <div key={noun}>
+            <Group justify="space-between" mb={4} fz="xs" c="dimmed">
+              {formatCount(members.length, noun)}
+              {shown.length < members.length && <TextLink href={`/machines?cluster=${cluster}`}>Show all</TextLink>}
+            </Group>
+            <div className={isDense ? "map dense" : "map"}>
+              {shown.map((machine) => (
+                <Tile
+                  key={machine.name}
+                  machine={machine}
+                  status={statusOf(machine)}
+                  versions={differingVersionsOf(machine)}
+                  isDense={isDense}
+                />
+              ))}
             </div>
-          );
-        })}
+          </div>
+        );
+      })}
     </Stack>
   );
 }
 
 interface TileProps {
   machine: Machine;
-  state: [Tone, string];
+  status: BadgeContent;
   versions: string[];
   isDense: boolean;
 }
 
-function Tile({ machine, state: [tone, state], versions, isDense }: TileProps): JSX.Element {
-  const title = isDense ? [`${nameOf(machine)}: ${state}`, ...versions].join(", ") : undefined;
+function Tile({ machine, status, versions, isDense }: TileProps): JSX.Element {
+  const title = isDense ? [`${nameOf(machine)}: ${status.label}`, ...versions].join(", ") : undefined;
   return (
-    <Link href={`/machines/${machine.name}`} className={`tile ${tone}`} title={title} aria-label={title}>
+    <Link href={`/machines/${machine.name}`} className={`tile ${status.tone}`} title={title} aria-label={title}>
       {!isDense && (
         <>
           <b>{nameOf(machine)}</b>
-          <span className="tone">{state}</span>
+          <span className="tone">{status.label}</span>
           <Text span inherit c="dimmed">
             {versions.filter(Boolean).join(" · ")}
           </Text>
@@ -97,9 +114,14 @@ function Tile({ machine, state: [tone, state], versions, isDense }: TileProps): 
   );
 }
 
-/** `v1.14.3`, or `v1.14.3 ×2, v1.14.2 ×4` during an upgrade. */
-export function spread(versions: string[]): string {
+/**
+ * Returns the version that all machines run, such as `v1.14.3`. If the versions differ, counts each
+ * of them: `v1.14.3 ×2, v1.14.2 ×4`.
+ */
+export function summarizeVersions(versions: string[]): string {
   const counts = new Map<string, number>();
-  for (const it of versions.filter(Boolean)) counts.set(it, (counts.get(it) ?? 0) + 1);
+  for (const version of versions.filter(Boolean)) {
+    counts.set(version, (counts.get(version) ?? 0) + 1);
+  }
   return [...counts].map(([version, number]) => (counts.size > 1 ? `${version} ×${number}` : version)).join(", ");
 }

@@ -1,9 +1,17 @@
+// A labelled bar that shows how full a disk or the etcd database is.
+
 import { Group, Progress, Text } from "@mantine/core";
 import type { JSX } from "react";
+import type { Tone } from "./Page";
 
-/** A bar that says how full something is. */
+function usageTone(percent: number): Tone {
+  if (percent >= 90) return "failed";
+  if (percent >= 80) return "waiting";
+  return "working";
+}
+
 export function Meter({ label, about, percent }: { label: string; about: string; percent: number }): JSX.Element {
-  const tone = percent >= 90 ? "failed" : percent >= 80 ? "waiting" : "working";
+  const tone = usageTone(percent);
   return (
     <div>
       <Group justify="space-between" gap={0} mb={4}>

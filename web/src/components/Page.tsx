@@ -1,3 +1,5 @@
+// The layout components that all pages share: the page frame, sections, rows, notes and badges.
+
 import { Anchor, Card, Group, Skeleton, Stack, Text, Title } from "@mantine/core";
 import { useDocumentTitle } from "@mantine/hooks";
 import { IconAlertTriangle, IconCircleCheck, IconInfoCircle, IconCircleX, IconProgress } from "@tabler/icons-react";
@@ -5,10 +7,18 @@ import type { JSX, ReactNode } from "react";
 import { Link } from "wouter";
 import { Health, type State } from "../api/client";
 import { useLive, type Kind } from "../api/live";
-import { sentence, standingOf } from "../text";
+import { asSentence, stateLabelOf } from "../text";
 
 const ICONS = { good: IconCircleCheck, working: IconProgress, waiting: IconAlertTriangle, failed: IconCircleX, inactive: IconInfoCircle };
+/** The colour and icon of a state. Each tone is also a CSS class in style.css. */
 export type Tone = keyof typeof ICONS;
+
+/** The tone and the text of a badge or a tile. */
+export interface BadgeContent {
+  tone: Tone;
+  label: string;
+}
+
 const TONES: Partial<Record<Health, Tone>> = {
   [Health.GOOD]: "good",
   [Health.WORKING]: "working",
@@ -17,10 +27,15 @@ const TONES: Partial<Record<Health, Tone>> = {
   [Health.NOT_KNOWN]: "waiting",
 };
 
-/** What is healthy may still differ from its spec, or wait for an operation. */
+/**
+ * Returns the tone of a state. A healthy object takes the tone of its progress, because it may
+ * still differ from its spec or wait for an operation.
+ */
 export function toneOf(state?: State): Tone {
   if (!state) return "inactive";
-  return (state.health === Health.GOOD ? TONES[state.progress] : undefined) ?? TONES[state.health] ?? "inactive";
+  const progressTone = TONES[state.progress];
+  if (state.health === Health.GOOD && progressTone) return progressTone;
+  return TONES[state.health] ?? "inactive";
 }
 
 export function ToneIcon({ tone, size = 18 }: { tone: Tone; size?: number }): JSX.Element {
@@ -38,7 +53,7 @@ export function Badge({ tone, children }: { tone: Tone; children: ReactNode }): 
 }
 
 export function Status({ state }: { state?: State }): JSX.Element {
-  return <Badge tone={toneOf(state)}>{standingOf(state)}</Badge>;
+  return <Badge tone={toneOf(state)}>{stateLabelOf(state)}</Badge>;
 }
 
 export function Note({ tone, role, children }: { tone: Tone; role?: "alert" | "status"; children: ReactNode }): JSX.Element {
@@ -50,6 +65,7 @@ export function Note({ tone, role, children }: { tone: Tone; role?: "alert" | "s
   );
 }
 
+/** Shows an error as an alert. Renders nothing if there is no error. */
 export function Failure({ error }: { error?: string }): ReactNode {
   return (
     error && (
@@ -62,12 +78,14 @@ export function Failure({ error }: { error?: string }): ReactNode {
 
 interface PageProps {
   title: string;
+  /** The line below the title. */
   about?: ReactNode;
+  /** The state of the page's object. It is shown as a badge, and its cause as a note. */
   state?: State;
-  /** Stands beside the title, in place of a state with its message. */
+  /** Shown beside the title if `state` is not set. Use it for a badge without the note. */
   badge?: ReactNode;
   actions?: ReactNode;
-  /** The kind without which the page has no content. */
+  /** The kind that the page shows. A user who may not read it sees an explanation instead. */
   kind?: Kind;
   children: ReactNode;
 }
@@ -91,7 +109,7 @@ export function Page({ title, about, state, badge, actions, kind, children }: Pa
         </div>
         <Group gap="xs">{actions}</Group>
       </Group>
-      {state?.message && <Note tone={toneOf(state)}>{sentence(state.cause)}</Note>}
+      {state?.message && <Note tone={toneOf(state)}>{asSentence(state.cause)}</Note>}
       {kind && forbidden.includes(kind) ? (
         <Empty title={`You may not read ${kind} objects`}>
           It needs the verbs list and watch in namespace {session?.namespace}. The role ichor-operator has them. If Ichor is in another
@@ -146,7 +164,13 @@ export function Loading(): JSX.Element {
   );
 }
 
-export function To({ href, children }: { href: string; children: ReactNode }): JSX.Element {
+/** The placeholder for data that has not arrived: the error if there is one, or else a skeleton. */
+export function LoadingOrFailure({ error }: { error?: string }): JSX.Element {
+  return error ? <Failure error={error} /> : <Loading />;
+}
+
+/** A link within the web UI that takes the font of the surrounding text. */
+export function TextLink({ href, children }: { href: string; children: ReactNode }): JSX.Element {
   return (
     <Anchor component={Link} href={href} inherit fw={600}>
       {children}
@@ -161,7 +185,7 @@ interface RowProps {
   children?: ReactNode;
 }
 
-/** A line of a list, with buttons at its end. */
+/** One entry of a list: an icon, a title with a description, and `children` on the right. */
 export function Row({ tone, title, about, children }: RowProps): JSX.Element {
   return (
     <Group gap="sm" className="row">

@@ -1,28 +1,35 @@
+// Shows the server's review of a change: its description, warnings, plan, diff and YAML.
+
 import { Button, Checkbox, Group, Stack, Text } from "@mantine/core";
 import { useState, type JSX, type ReactNode } from "react";
 import type { Plan, PlannedMachine, Review } from "../api/client";
-import { count, sentence, words } from "../text";
-import { Copy, Diff, Facts, List, Yaml, type Column } from "./Details";
-import { Note } from "./Page";
+import { asSentence, formatCount, humanize } from "../text";
+import { CopyTextButton, Diff, Facts, List, Yaml, type Column } from "./Details";
+import { Note, type BadgeContent } from "./Page";
 
-const ROWS_SHOWN = 100;
+/** The number of plan rows that are shown before the user asks for more. */
+const INITIAL_ROWS = 100;
 
 interface Props {
   review: Review;
-  /** Replaces the server's description of an operation. */
+  /** A text to show instead of the server's description of the change. */
   intro?: string;
-  /** Whether the YAML is shown without a click. */
+  /** Whether the YAML is expanded from the start. */
   showsYaml?: boolean;
-  /** The findings that the person has confirmed. */
+  /** The findings (failed preflight checks) that the user has ticked to proceed anyway. */
   confirmed: string[];
   confirm: (findings: string[]) => void;
 }
 
-/** What a change would do. The findings stand above the plan. */
+/** Shows what a change would do, with a checkbox for each failed preflight check. */
 export function Reviewed({ review, intro, showsYaml, confirmed, confirm }: Props): JSX.Element {
   const { plan, owner } = review;
   const findings = plan?.findings ?? [];
   const paragraphs = intro ? [intro] : (plan ?? review).paragraphs;
+  // The warnings include the findings, which are shown separately with their checkboxes.
+  const warnings = review.warnings.filter((warning) => !findings.includes(warning));
+  const setConfirmed = (finding: string, isChecked: boolean): void =>
+    confirm(isChecked ? [...confirmed, finding] : confirmed.filter((other) => other !== finding));
   return (
     <>
       <Facts facts={review.facts} />
@@ -32,27 +39,25 @@ export function Reviewed({ review, intro, showsYaml, confirmed, confirm }: Props
           field.
         </Note>
       )}
-      {paragraphs.filter(Boolean).map((text, at) => (
-        <Text key={at} size="sm" style={{ whiteSpace: "pre-wrap" }}>
+      {paragraphs.filter(Boolean).map((text, index) => (
+        <Text key={index} size="sm" style={{ whiteSpace: "pre-wrap" }}>
           {text}
         </Text>
       ))}
-      {review.warnings
-        .filter((text) => !findings.includes(text))
-        .map((text, at) => (
-          <Note key={at} tone="waiting">
-            {sentence(text)}
-          </Note>
-        ))}
-      {findings.map((text) => (
-        <Note key={text} tone="failed">
-          {sentence(text)}
+      {warnings.map((warning, index) => (
+        <Note key={index} tone="waiting">
+          {asSentence(warning)}
+        </Note>
+      ))}
+      {findings.map((finding) => (
+        <Note key={finding} tone="failed">
+          {asSentence(finding)}
           <Checkbox
             mt="xs"
             label="Go on anyway"
             required
-            checked={confirmed.includes(text)}
-            onChange={(event) => confirm(event.target.checked ? [...confirmed, text] : confirmed.filter((it) => it !== text))}
+            checked={confirmed.includes(finding)}
+            onChange={(event) => setConfirmed(finding, event.target.checked)}
           />
         </Note>
       ))}
@@ -60,7 +65,7 @@ export function Reviewed({ review, intro, showsYaml, confirmed, confirm }: Props
       {review.diff && <Diff text={review.diff} />}
       {owner && (
         <Group>
-          <Copy text={review.diff} label="Copy the changed fields" />
+          <CopyTextButton text={review.diff} label="Copy the changed fields" />
         </Group>
       )}
       <Yaml text={review.yaml} open={showsYaml} />
@@ -70,24 +75,28 @@ export function Reviewed({ review, intro, showsYaml, confirmed, confirm }: Props
 
 function PlanTable({ plan }: { plan: Plan }): JSX.Element {
   const { machines, objects, images } = plan;
-  // Only an upgrade of Talos names each machine once, with the same steps.
-  const hasVersions = machines.some((it) => it.to);
-  const changesImages = hasVersions && machines.every((it) => it.steps.join() === machines[0]?.steps.join());
+  const hasVersions = machines.some((machine) => machine.to);
+  // The plan does not name its operation's kind. Only a Talos upgrade has target versions and the
+  // same steps in every row.
+  const firstSteps = machines[0]?.steps.join();
+  const isTalosUpgrade = hasVersions && machines.every((machine) => machine.steps.join() === firstSteps);
   const columns: (Column<PlannedMachine> | false)[] = [
-    ["Machine", (it) => <b>{it.name}</b>],
-    hasVersions && ["From", (it) => it.from, "wide"],
-    hasVersions && ["To", (it) => it.to],
-    changesImages ? ["Extensions", (it) => <Changes machine={it} />] : ["Steps", steps],
-    ["Batch", (it) => it.batch],
+    ["Machine", (machine) => <b>{machine.name}</b>],
+    hasVersions && ["From", (machine) => machine.from, "wide"],
+    hasVersions && ["To", (machine) => machine.to],
+    isTalosUpgrade ? ["Extensions", (machine) => <ImageChanges machine={machine} />] : ["Steps", describeSteps],
+    ["Batch", (machine) => machine.batch],
   ];
-  const [shown, setShown] = useState(ROWS_SHOWN);
-  const more = machines.length - shown;
+  const [rowLimit, setRowLimit] = useState(INITIAL_ROWS);
+  const hiddenRows = machines.length - rowLimit;
   return (
     <Stack gap="xs">
-      {machines.length > 0 && <List label="Plan" rows={machines.slice(0, shown)} columns={columns.filter((it) => it !== false)} />}
-      {more > 0 && (
-        <Button variant="default" onClick={() => setShown(shown * 4)}>
-          Show more ({count(more, "row")} left)
+      {machines.length > 0 && (
+        <List label="Plan" rows={machines.slice(0, rowLimit)} columns={columns.filter((column) => column !== false)} />
+      )}
+      {hiddenRows > 0 && (
+        <Button variant="default" onClick={() => setRowLimit(rowLimit * 4)}>
+          Show more ({formatCount(hiddenRows, "row")} left)
         </Button>
       )}
       {objects.length > 0 && (
@@ -95,8 +104,8 @@ function PlanTable({ plan }: { plan: Plan }): JSX.Element {
           label="Objects"
           rows={objects}
           columns={[
-            ["Object", (it) => it.name],
-            ["State", (it) => (/^takenOver$/i.test(it.state) ? "Left to Helm, Flux or Argo CD" : words(it.state))],
+            ["Object", (object) => object.name],
+            ["State", (object) => (/^takenOver$/i.test(object.state) ? "Left to Helm, Flux or Argo CD" : humanize(object.state))],
           ]}
         />
       )}
@@ -112,22 +121,24 @@ function PlanTable({ plan }: { plan: Plan }): JSX.Element {
   );
 }
 
-function steps({ steps, powerCycle }: PlannedMachine): string {
-  return words(steps.join(", ")) + (powerCycle ? " (through the firmware)" : "");
+function describeSteps({ steps, powerCycle }: PlannedMachine): string {
+  return humanize(steps.join(", ")) + (powerCycle ? " (through the firmware)" : "");
 }
 
-function Changes({ machine: { gained, lost, notes, powerCycle } }: { machine: PlannedMachine }): ReactNode {
+/** Lists what an upgrade adds to a machine's image, and what it removes. */
+function ImageChanges({ machine }: { machine: PlannedMachine }): ReactNode {
+  const { gained, lost, notes, powerCycle } = machine;
   const lines = [
-    ...gained.map((name) => ["good", `+ ${name}`]),
-    ...lost.map((name) => ["failed", `− ${name}`]),
-    ...notes.map((text) => ["waiting", words(text)]),
+    ...gained.map((name): BadgeContent => ({ tone: "good", label: `+ ${name}` })),
+    ...lost.map((name): BadgeContent => ({ tone: "failed", label: `− ${name}` })),
+    ...notes.map((note): BadgeContent => ({ tone: "waiting", label: humanize(note) })),
   ];
   return (
     <>
       {lines.length === 0 && "Unchanged"}
-      {lines.map(([tone, text]) => (
-        <div key={text} className={`tone ${tone}`}>
-          {text}
+      {lines.map(({ tone, label }) => (
+        <div key={label} className={`tone ${tone}`}>
+          {label}
         </div>
       ))}
       {powerCycle && <div>Reboots through the firmware</div>}

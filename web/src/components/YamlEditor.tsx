@@ -1,3 +1,5 @@
+// The YAML editor for configuration patches, built on CodeMirror.
+
 import { defaultKeymap, history, historyKeymap } from "@codemirror/commands";
 import { yaml } from "@codemirror/lang-yaml";
 import { HighlightStyle, syntaxHighlighting } from "@codemirror/language";
@@ -5,7 +7,8 @@ import { EditorView, highlightActiveLineGutter, highlightSpecialChars, keymap, l
 import { tags } from "@lezer/highlight";
 import { useEffect, useEffectEvent, useRef, type JSX } from "react";
 
-// The variables of style.css reach into the shadow root, so one theme serves light and dark.
+// The editor's shadow root inherits the CSS variables of style.css, so this one theme works in both
+// the light and the dark colour scheme.
 const theme = EditorView.theme({
   "&": { height: "100%" },
   "&.cm-focused": { outline: "none" },
@@ -24,7 +27,8 @@ const colours = HighlightStyle.define([
   { tag: tags.comment, color: "var(--mantine-color-dimmed)" },
 ]);
 
-// When Chromium replaces a selection, it keeps the colour in a style attribute, which the content security policy forbids.
+// When the user types over a selection, Chromium preserves the text colour in a style attribute,
+// which the content security policy forbids. This handler replaces the selection itself instead.
 const replaceSelection = EditorView.domEventHandlers({
   beforeinput({ inputType, data }, view) {
     if (inputType !== "insertText" || data === null || view.state.selection.main.empty) return false;
@@ -35,18 +39,18 @@ const replaceSelection = EditorView.domEventHandlers({
 
 interface Props {
   label: string;
-  /** The text that it starts with. */
+  /** The text at mount. The editor ignores later changes of this property. */
   initial: string;
-  /** What it shows while it is empty. */
+  /** The placeholder that is shown while the editor is empty. */
   example: string;
   onChange: (text: string) => void;
 }
 
-/** A field for YAML, with line numbers. Tab leaves it, like any other field. */
+/** A YAML input with line numbers. The Tab key moves the focus on, as in any other input. */
 export default function YamlEditor({ label, initial, example, onChange }: Props): JSX.Element {
   const host = useRef<HTMLDivElement>(null);
-  const report = useEffectEvent(onChange);
-  const open = useEffectEvent(
+  const onTextChange = useEffectEvent(onChange);
+  const createView = useEffectEvent(
     (root: ShadowRoot) =>
       new EditorView({
         root,
@@ -64,14 +68,18 @@ export default function YamlEditor({ label, initial, example, onChange }: Props)
           replaceSelection,
           placeholder(example),
           EditorView.contentAttributes.of({ "aria-label": label, tabindex: "0" }),
-          EditorView.updateListener.of((update) => update.docChanged && report(update.state.doc.toString())),
+          EditorView.updateListener.of((update) => {
+            if (update.docChanged) onTextChange(update.state.doc.toString());
+          }),
         ],
       }),
   );
   useEffect(() => {
     if (!host.current) return;
-    // In a document, CodeMirror adds a style element, which the content security policy forbids. In a shadow root, it adopts a style sheet.
-    const view = open(host.current.shadowRoot ?? host.current.attachShadow({ mode: "open" }));
+    // In the main document, CodeMirror would add a style element, which the content security policy
+    // forbids. In a shadow root it uses an adopted style sheet instead, which is allowed.
+    const root = host.current.shadowRoot ?? host.current.attachShadow({ mode: "open" });
+    const view = createView(root);
     return () => view.destroy();
   }, []);
   return <div ref={host} className="yaml" />;

@@ -1,27 +1,31 @@
+// The menu and dialog that delete an operation, a reclaim or a patch.
+
 import type { JSX } from "react";
 import { useLocation } from "wouter";
 import { api } from "../api/client";
-import { More } from "../components/Action";
+import { MoreMenu } from "../components/Action";
 import { Confirm } from "../components/Confirm";
 
-/** The resource of each kind, the page of its list, and its name for people. */
+/**
+ * For each kind: its RBAC resource, the page to open after the deletion, and its name in labels.
+ */
 const KINDS = {
-  TalosOperation: ["talosoperations", "/operations", "operation"],
-  MachineReclaim: ["machinereclaims", "/add", "reclaim"],
-  TalosConfigPatch: ["talosconfigpatches", "/patches", "patch"],
-} as const;
+  TalosOperation: { resource: "talosoperations", listPage: "/operations", noun: "operation" },
+  MachineReclaim: { resource: "machinereclaims", listPage: "/add", noun: "reclaim" },
+  TalosConfigPatch: { resource: "talosconfigpatches", listPage: "/patches", noun: "patch" },
+};
 
-export function Delete({ kind, name, verb = "Delete" }: { kind: keyof typeof KINDS; name: string; verb?: string }): JSX.Element {
+export function DeleteMenu({ kind, name, verb = "Delete" }: { kind: keyof typeof KINDS; name: string; verb?: string }): JSX.Element {
   const [, navigate] = useLocation();
-  const [resource, list, noun] = KINDS[kind];
+  const { resource, listPage, noun } = KINDS[kind];
   const label = `${verb} ${noun}`;
   const children = (
     <Confirm
       verb={label}
       danger
       call={(confirmation) => api.objects.deleteObject({ object: { kind, name }, confirmation })}
-      done={() => navigate(list)}
+      done={() => navigate(listPage)}
     />
   );
-  return <More choices={[{ label, title: `${verb} ${name}`, needs: [`delete ${resource}`], look: "danger", children }]} />;
+  return <MoreMenu choices={[{ label, title: `${verb} ${name}`, needs: [`delete ${resource}`], look: "danger", children }]} />;
 }

@@ -1,20 +1,22 @@
+// The dialog that creates a TalosEtcdBackup, which takes etcd snapshots on a schedule.
+
 import { Checkbox, Group, NativeSelect, TextInput } from "@mantine/core";
 import type { JSX } from "react";
 import { useLocation } from "wouter";
 import { api } from "../api/client";
 import { useLive } from "../api/live";
-import type { Choice } from "../components/Action";
+import type { ActionProps } from "../components/Action";
 import { Confirm } from "../components/Confirm";
 import { useForm } from "../components/form";
-import { items, scheduleOf } from "../text";
+import { formatSchedule, splitList } from "../text";
 
 const STORES = [
   { value: "bucket", label: "An S3 bucket" },
   { value: "claim", label: "A PersistentVolumeClaim" },
 ];
 
-/** The form for a new backup of one of these clusters. */
-export function backupOf(clusters: string[]): Choice {
+/** Returns the action that creates a backup. The user picks one of `clusters` in the dialog. */
+export function backupAction(clusters: string[]): ActionProps {
   const unless = clusters.length === 0 && "There is no cluster yet.";
   return {
     label: "Create backup",
@@ -29,7 +31,7 @@ function NewBackup({ clusters }: { clusters: string[] }): JSX.Element {
   const [, navigate] = useLocation();
   const { backups } = useLive();
   const form = useForm({
-    name: backups.some((it) => it.name === "nightly") ? "" : "nightly",
+    name: backups.some((backup) => backup.name === "nightly") ? "" : "nightly",
     cluster: clusters[0] ?? "",
     store: "bucket",
     to: "",
@@ -44,10 +46,12 @@ function NewBackup({ clusters }: { clusters: string[] }): JSX.Element {
   });
   const { store, ...values } = form.values;
   const isBucket = store === "bucket";
+  // The form remembers both destinations, but only the selected one may be sent.
+  const clearedDestination = isBucket ? { claim: "" } : { to: "" };
   const request = {
     ...values,
-    ...(isBucket ? { claim: "" } : { to: "" }),
-    recipients: values.noEncryption ? [] : items(values.recipients),
+    ...clearedDestination,
+    recipients: values.noEncryption ? [] : splitList(values.recipients),
     keep: Number(values.keep),
   };
   return (
@@ -87,7 +91,12 @@ function NewBackup({ clusters }: { clusters: string[] }): JSX.Element {
         />
       )}
       <Checkbox label="Store the snapshots unencrypted, and without the secrets bundle" {...form.flag("noEncryption")} />
-      <TextInput label="Schedule (cron)" required description={scheduleOf(values.schedule, values.timeZone)} {...form.text("schedule")} />
+      <TextInput
+        label="Schedule (cron)"
+        required
+        description={formatSchedule(values.schedule, values.timeZone)}
+        {...form.text("schedule")}
+      />
       <Group grow>
         <TextInput label="Time zone" placeholder="UTC" {...form.text("timeZone")} />
         <TextInput label="Snapshots to keep" type="number" required min={1} max={500} {...form.text("keep")} />

@@ -1,16 +1,20 @@
+// The dialogs that discover, approve, reject and reclaim machines, and that accept changes to their
+// configuration.
+
 import { Checkbox, Group, NativeSelect, Stack, Text, TextInput, Textarea } from "@mantine/core";
 import type { JSX } from "react";
 import { useLocation } from "wouter";
 import { api, type GetObjectResponse, type Machine } from "../api/client";
 import { useCall, useDetails, useRefusal } from "../api/hooks";
 import { useLive } from "../api/live";
-import { Action, Buttons, type Choice } from "../components/Action";
+import { Action, DialogButtons, type ActionProps } from "../components/Action";
 import { Confirm } from "../components/Confirm";
 import { ROLES, useForm } from "../components/form";
-import { Failure, Loading } from "../components/Page";
-import { items, nameOf } from "../text";
+import { Failure, LoadingOrFailure } from "../components/Page";
+import { nameOf, splitList } from "../text";
 
-export function Decide({ machine }: { machine: Machine }): JSX.Element {
+/** The "Approve" button of a machine, and a "Reject" button while its approval is pending. */
+export function ApprovalButtons({ machine }: { machine: Machine }): JSX.Element {
   const needs = ["approve talosmachines"];
   return (
     <>
@@ -28,11 +32,13 @@ export function Decide({ machine }: { machine: Machine }): JSX.Element {
 
 function Approve({ machine }: { machine: Machine }): JSX.Element {
   const { details, error } = useDetails("TalosMachine", machine.name);
-  return details ? <Settings machine={machine} details={details} /> : error ? <Failure error={error} /> : <Loading />;
+  if (!details) return <LoadingOrFailure error={error} />;
+  return <ApprovalForm machine={machine} details={details} />;
 }
 
-function Settings({ machine, details }: { machine: Machine; details: GetObjectResponse }): JSX.Element {
-  const [{ clusters }, [, navigate]] = [useLive(), useLocation()];
+function ApprovalForm({ machine, details }: { machine: Machine; details: GetObjectResponse }): JSX.Element {
+  const { clusters } = useLive();
+  const [, navigate] = useLocation();
   const form = useForm({
     cluster: machine.cluster,
     role: machine.role || "worker",
@@ -46,9 +52,9 @@ function Settings({ machine, details }: { machine: Machine; details: GetObjectRe
   const request = {
     ...form.values,
     machine: machine.name,
-    addresses: items(form.values.addresses),
-    gateways: items(form.values.gateways),
-    nameservers: items(form.values.nameservers),
+    addresses: splitList(form.values.addresses),
+    gateways: splitList(form.values.gateways),
+    nameservers: splitList(form.values.nameservers),
   };
   const needsDisk = details.disks.length > 1 && machine.approval !== "Approved";
   return (
@@ -59,7 +65,7 @@ function Settings({ machine, details }: { machine: Machine; details: GetObjectRe
       done={() => navigate(`/machines/${machine.name}`)}
     >
       <Group grow>
-        <NativeSelect label="Cluster" required data={["", ...clusters.map((it) => it.name)]} {...form.text("cluster")} />
+        <NativeSelect label="Cluster" required data={["", ...clusters.map((cluster) => cluster.name)]} {...form.text("cluster")} />
         <NativeSelect label="Role" data={ROLES} {...form.text("role")} />
       </Group>
       <TextInput label="Host name" placeholder={machine.hostname || "Chosen by Talos"} {...form.text("hostname")} />
@@ -81,28 +87,36 @@ function Settings({ machine, details }: { machine: Machine; details: GetObjectRe
   );
 }
 
-interface Found {
+/** What discovery knows about the machine to reclaim. The reclaim form starts with these values. */
+interface ReclaimTarget {
   address?: string;
   cluster?: string;
+  /** Whether the machine is a Node of the cluster that has no TalosMachine. */
   isOrphan?: boolean;
 }
 
-/** Its label has the name of its command, and the name by which record 0136 and a message of ichor adopt refer to it. */
-export function reclaimOf(found: Found): Choice {
+/**
+ * Returns the action that reclaims a machine. The label has two names: "reclaim" as in the CLI, and
+ * "reset and add" as in record 0136 and in a message of `ichor adopt`.
+ */
+export function reclaimAction(target: ReclaimTarget): ActionProps {
   const needs = ["reclaim machinereclaims", "create machinereclaims"];
-  return { label: "Reclaim (reset and add)", title: "Reclaim a machine", needs, children: <Reclaim {...found} /> };
+  return { label: "Reclaim (reset and add)", title: "Reclaim a machine", needs, children: <ReclaimForm {...target} /> };
 }
 
-/** The changes of a cluster that wait for an acceptance. */
-export function acceptanceOf(cluster: string): Choice {
+/** Returns the action that reviews and accepts the configuration changes that wait in a cluster. */
+export function acceptAction(cluster: string): ActionProps {
   const children = (
     <Confirm verb="Accept" danger call={(confirmation) => api.patches.acceptChanges({ cluster, tryAgain: false, confirmation })} />
   );
   return { label: "Review", title: `Accept the changes of ${cluster}`, needs: ["approve talosclusters"], children };
 }
 
-/** The acceptance tryAgain. It may break the next machine, so it is never the main button. */
-export function tryAgainOf(cluster: string): Choice {
+/**
+ * Returns the action that sends a failed change again. The change may break the next machine, too,
+ * so never show this action as the primary button.
+ */
+export function tryAgainAction(cluster: string): ActionProps {
   const label = "Send the failed change again";
   const children = (
     <Confirm verb="Send it again" danger call={(confirmation) => api.patches.acceptChanges({ cluster, tryAgain: true, confirmation })} />
@@ -110,14 +124,16 @@ export function tryAgainOf(cluster: string): Choice {
   return { label, title: label, needs: ["approve talosclusters"], children };
 }
 
-function Reclaim({ address = "", cluster, isOrphan = false }: Found): JSX.Element {
-  const [{ clusters }, [, navigate], { busy, error, run }] = [useLive(), useLocation(), useCall()];
-  // The checkbox is for a person who may update the cluster (record 0136).
+function ReclaimForm({ address = "", cluster: foundBy, isOrphan = false }: ReclaimTarget): JSX.Element {
+  const { clusters } = useLive();
+  const [, navigate] = useLocation();
+  const { busy, error, run } = useCall();
+  // Only a user who may update the cluster is offered the cluster's own credentials (record 0136).
   const mayUpdate = !useRefusal("patch talosclusters");
-  const only = clusters.length === 1 ? clusters[0]?.name : "";
+  const onlyCluster = clusters.length === 1 ? clusters[0]?.name : "";
   const form = useForm({
     address,
-    cluster: cluster ?? only ?? "",
+    cluster: foundBy ?? onlyCluster ?? "",
     useClusterCredentials: isOrphan && mayUpdate,
     talosconfig: "",
     context: "",
@@ -125,11 +141,10 @@ function Reclaim({ address = "", cluster, isOrphan = false }: Found): JSX.Elemen
     force: false,
     forceUngraceful: false,
   });
-  const isOwn = form.values.useClusterCredentials;
+  const { useClusterCredentials } = form.values;
   const create = async (): Promise<void> => {
-    const { name } = await api.reclaims.createReclaim(
-      isOwn ? { ...form.values, talosconfig: "", context: "", credentialSecret: "" } : form.values,
-    );
+    const request = useClusterCredentials ? { ...form.values, talosconfig: "", context: "", credentialSecret: "" } : form.values;
+    const { name } = await api.reclaims.createReclaim(request);
     navigate(`/add/${name}`);
   };
   return (
@@ -145,7 +160,7 @@ function Reclaim({ address = "", cluster, isOrphan = false }: Found): JSX.Elemen
         </Text>
         <Group grow>
           <TextInput label="Address" required {...form.text("address")} />
-          <NativeSelect label="Cluster" required data={["", ...clusters.map((it) => it.name)]} {...form.text("cluster")} />
+          <NativeSelect label="Cluster" required data={["", ...clusters.map((cluster) => cluster.name)]} {...form.text("cluster")} />
         </Group>
         {mayUpdate && (
           <Checkbox
@@ -154,7 +169,7 @@ function Reclaim({ address = "", cluster, isOrphan = false }: Found): JSX.Elemen
             {...form.flag("useClusterCredentials")}
           />
         )}
-        {!isOwn && (
+        {!useClusterCredentials && (
           <>
             <Textarea
               label="Talosconfig"
@@ -181,22 +196,23 @@ function Reclaim({ address = "", cluster, isOrphan = false }: Found): JSX.Elemen
           </Stack>
         </details>
         <Failure error={error} />
-        <Buttons label="Inspect" busy={busy} />
+        <DialogButtons label="Inspect" busy={busy} />
       </Stack>
     </form>
   );
 }
 
-export function Look(): JSX.Element {
+/** Starts a cluster's discovery at once, optionally after adding an address to it. */
+export function DiscoveryForm(): JSX.Element {
   const { clusters } = useLive();
   const form = useForm({ cluster: clusters[0]?.name ?? "", address: "" });
   return (
     <Confirm
       verb="Add address"
       call={(confirmation) => api.machines.discoverMachines({ ...form.values, confirmation })}
-      first={form.values.address ? "Review" : "Look now"}
+      reviewLabel={form.values.address ? "Review" : "Look now"}
     >
-      <NativeSelect label="Cluster" required data={clusters.map((it) => it.name)} {...form.text("cluster")} />
+      <NativeSelect label="Cluster" required data={clusters.map((cluster) => cluster.name)} {...form.text("cluster")} />
       <TextInput
         label="Address"
         description="Of a machine that the cluster's discovery does not cover yet. Leave it empty to look at the known addresses."

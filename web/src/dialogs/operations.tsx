@@ -1,28 +1,47 @@
+// The dialogs that create a TalosOperation, such as an upgrade, a reboot or the removal of a
+// machine.
+
 import { Checkbox, NativeSelect, Stack, TextInput } from "@mantine/core";
 import type { JSX, ReactNode } from "react";
 import { useLocation } from "wouter";
 import { api, Health, type Cluster, type Machine } from "../api/client";
 import { useLive } from "../api/live";
-import { Action, More, type Choice } from "../components/Action";
+import { Action, MoreMenu, type ActionProps } from "../components/Action";
 import { Confirm } from "../components/Confirm";
 import { ROLES, useForm, type Form } from "../components/form";
 import { nameOf } from "../text";
 import { TalosVersion } from "./versions";
 
-const CREATE = "create talosoperations";
-const DRAIN = "Do not evict Pods first, for example while the Kubernetes API is down";
-const POWER_CYCLE = "Reboot through the firmware instead of with kexec";
+const CREATE_OPERATIONS = "create talosoperations";
+const NO_DRAIN_LABEL = "Do not evict Pods first, for example while the Kubernetes API is down";
+const POWER_CYCLE_LABEL = "Reboot through the firmware instead of with kexec";
+
+/** The initial values of the upgrade form and the reboot form. */
+const ROLLOUT_DEFAULTS = {
+  kind: "talosUpgrade",
+  version: "",
+  image: "",
+  role: "",
+  batch: "1",
+  noDrain: false,
+  powerCycle: false,
+  onlyRequired: false,
+  prune: false,
+};
+type RolloutValues = typeof ROLLOUT_DEFAULTS;
+
 type Request = Omit<Parameters<typeof api.operations.createOperation>[0], "$typeName">;
 
 interface StartProps {
   request: Request;
   verb: string;
-  /** Replaces the server's description. */
+  /** A text to show instead of the server's description of the operation. */
   intro?: string;
   children?: ReactNode;
 }
 
-export function Start({ request, verb, intro, children }: StartProps): JSX.Element {
+/** Lets the user review an operation, then creates the operation and opens its page. */
+export function StartOperation({ request, verb, intro, children }: StartProps): JSX.Element {
   const [, navigate] = useLocation();
   return (
     <Confirm
@@ -37,49 +56,43 @@ export function Start({ request, verb, intro, children }: StartProps): JSX.Eleme
   );
 }
 
-/** `preset` fills in the form. */
-export function upgradeOf(cluster: Cluster, preset?: Partial<typeof ROLLOUT>): Choice {
-  return { label: "Upgrade", title: `Upgrade ${cluster.name}`, needs: [CREATE], children: <Upgrade cluster={cluster} preset={preset} /> };
+/** Returns the action that upgrades a cluster. `preset` overrides the form's initial values. */
+export function upgradeAction(cluster: Cluster, preset?: Partial<RolloutValues>): ActionProps {
+  return {
+    label: "Upgrade",
+    title: `Upgrade ${cluster.name}`,
+    needs: [CREATE_OPERATIONS],
+    children: <Upgrade cluster={cluster} preset={preset} />,
+  };
 }
 
-export function rebootOf(cluster: string, onlyRequired = false): Choice {
+export function rebootAction(cluster: string, onlyRequired = false): ActionProps {
   return {
     label: "Reboot",
     title: `Reboot ${cluster}`,
-    needs: [CREATE],
+    needs: [CREATE_OPERATIONS],
     children: <Reboot cluster={cluster} onlyRequired={onlyRequired} />,
   };
 }
 
-export function defragmentOf(cluster: string): Choice {
-  const children = <Start verb="Defragment" request={{ kind: "etcdDefragment", cluster }} />;
-  return { label: "Defragment etcd", title: `Defragment etcd of ${cluster}`, needs: [CREATE], children };
+export function defragmentAction(cluster: string): ActionProps {
+  const children = <StartOperation verb="Defragment" request={{ kind: "etcdDefragment", cluster }} />;
+  return { label: "Defragment etcd", title: `Defragment etcd of ${cluster}`, needs: [CREATE_OPERATIONS], children };
 }
 
-export function shutdownOf(cluster: string): Choice {
-  const children = <Start verb="Shut down" request={{ kind: "shutdown", cluster }} />;
-  return { label: "Shut down", title: `Shut down ${cluster}`, needs: [CREATE], look: "danger", children };
+export function shutdownAction(cluster: string): ActionProps {
+  const children = <StartOperation verb="Shut down" request={{ kind: "shutdown", cluster }} />;
+  return { label: "Shut down", title: `Shut down ${cluster}`, needs: [CREATE_OPERATIONS], look: "danger", children };
 }
 
-const ROLLOUT = {
-  kind: "talosUpgrade",
-  version: "",
-  image: "",
-  role: "",
-  batch: "1",
-  noDrain: false,
-  powerCycle: false,
-  onlyRequired: false,
-  prune: false,
-};
-
-function Rollout({ form, batchOnly }: { form: Form<typeof ROLLOUT>; batchOnly?: boolean }): JSX.Element {
+/** The fields that select the machines of a rollout and control how they are taken down. */
+function RolloutFields({ form, batchOnly }: { form: Form<RolloutValues>; batchOnly?: boolean }): JSX.Element {
   return (
     <>
       {!batchOnly && <NativeSelect label="Machines" data={[{ value: "", label: "All" }, ...ROLES]} {...form.text("role")} />}
       <TextInput label="Workers at the same time" type="number" min={1} max={100} {...form.text("batch")} />
-      {!batchOnly && <Checkbox label={DRAIN} {...form.flag("noDrain")} />}
-      {!batchOnly && <Checkbox label={POWER_CYCLE} {...form.flag("powerCycle")} />}
+      {!batchOnly && <Checkbox label={NO_DRAIN_LABEL} {...form.flag("noDrain")} />}
+      {!batchOnly && <Checkbox label={POWER_CYCLE_LABEL} {...form.flag("powerCycle")} />}
     </>
   );
 }
@@ -91,27 +104,32 @@ const UPGRADES = [
   { value: "applyManifests", label: "Bootstrap manifests" },
 ];
 
-const ORDER = "A batch starts when the one before it is back. Maintenance windows and health checks apply.";
+const BATCH_NOTE = "A batch starts when the one before it is back. Maintenance windows and health checks apply.";
 
-function introOf({ kind, image }: typeof ROLLOUT): string | undefined {
+/** Returns a short description of an upgrade, or `undefined` to show the server's description. */
+function introOf({ kind, image }: RolloutValues): string | undefined {
   if (kind === "kubernetesUpgrade")
-    return `The parts of Kubernetes are upgraded one after the other. No machine is drained or rebooted. ${ORDER}`;
-  // With an image, the server says what to change in the specs.
-  return kind === "talosUpgrade" && !image ? `Each machine reboots. ${ORDER}` : undefined;
+    return `The parts of Kubernetes are upgraded one after the other. No machine is drained or rebooted. ${BATCH_NOTE}`;
+  // With a custom image, the server's description is needed: it says what to change in the specs.
+  return kind === "talosUpgrade" && !image ? `Each machine reboots. ${BATCH_NOTE}` : undefined;
 }
 
-function Upgrade({ cluster, preset }: { cluster: Cluster; preset?: Partial<typeof ROLLOUT> }): JSX.Element {
-  const form = useForm({ ...ROLLOUT, ...preset });
+function Upgrade({ cluster, preset }: { cluster: Cluster; preset?: Partial<RolloutValues> }): JSX.Element {
+  const form = useForm({ ...ROLLOUT_DEFAULTS, ...preset });
   const { batch, ...values } = form.values;
   const isTalos = values.kind === "talosUpgrade";
   const isKubernetes = values.kind === "kubernetesUpgrade";
   return (
-    <Start verb="Upgrade" intro={introOf(form.values)} request={{ ...values, cluster: cluster.name, maxUnavailable: Number(batch) }}>
+    <StartOperation
+      verb="Upgrade"
+      intro={introOf(form.values)}
+      request={{ ...values, cluster: cluster.name, maxUnavailable: Number(batch) }}
+    >
       <NativeSelect
         label="What to upgrade"
-        data={UPGRADES.filter((it) => it.value !== "ciliumUpgrade" || cluster.hasCilium)}
+        data={UPGRADES.filter((upgrade) => upgrade.value !== "ciliumUpgrade" || cluster.hasCilium)}
         value={values.kind}
-        onChange={(event) => form.reset({ ...ROLLOUT, kind: event.target.value })}
+        onChange={(event) => form.reset({ ...ROLLOUT_DEFAULTS, kind: event.target.value })}
       />
       {values.kind === "applyManifests" && <Checkbox label="Prune: also delete obsolete objects" {...form.flag("prune")} />}
       {values.kind === "ciliumUpgrade" && (
@@ -137,69 +155,82 @@ function Upgrade({ cluster, preset }: { cluster: Cluster; preset?: Partial<typeo
                 {...form.text("image")}
               />
             )}
-            <Rollout form={form} batchOnly={isKubernetes} />
+            <RolloutFields form={form} batchOnly={isKubernetes} />
           </Stack>
         </details>
       )}
-    </Start>
+    </StartOperation>
   );
 }
 
 function Reboot({ cluster, onlyRequired }: { cluster: string; onlyRequired: boolean }): JSX.Element {
-  const form = useForm({ ...ROLLOUT, kind: "reboot", onlyRequired });
+  const form = useForm({ ...ROLLOUT_DEFAULTS, kind: "reboot", onlyRequired });
   const { batch, ...values } = form.values;
   return (
-    <Start verb="Reboot" request={{ ...values, cluster, maxUnavailable: Number(batch) }}>
-      <Rollout form={form} />
+    <StartOperation verb="Reboot" request={{ ...values, cluster, maxUnavailable: Number(batch) }}>
+      <RolloutFields form={form} />
       <Checkbox label="Only the machines whose new configuration requires a reboot" {...form.flag("onlyRequired")} />
-    </Start>
+    </StartOperation>
   );
 }
 
-/** The button that reboots a machine, and the menu with the other actions. */
+/** The "Reboot" button of a machine, and the menu with the machine's other operations. */
 export function MachineActions({ machine }: { machine: Machine }): JSX.Element {
-  const choice = (kind: string, verb: string): Choice => ({
+  const action = (kind: string, verb: string): ActionProps => ({
     label: verb,
     title: `${verb} ${nameOf(machine)}`,
-    needs: [CREATE],
-    children: <NodeAction machine={machine} kind={kind} verb={verb} />,
+    needs: [CREATE_OPERATIONS],
+    children: <MachineOperationForm machine={machine} kind={kind} verb={verb} />,
+  });
+  const wipingAction = (kind: string, verb: string): ActionProps => ({
+    ...action(kind, verb),
+    needs: ["wipe talosmachines", CREATE_OPERATIONS],
+    look: "danger",
   });
   const unless = machine.state?.health === Health.POWERED_OFF && "The machine is powered off.";
-  const wipe = (kind: string, verb: string): Choice => ({ ...choice(kind, verb), needs: ["wipe talosmachines", CREATE], look: "danger" });
-  const replace = machine.role === "controlplane" ? [wipe("replaceControlPlane", "Replace")] : [];
+  const menuActions = [
+    { ...action("powerOff", "Power off"), unless },
+    wipingAction("reset", "Reset"),
+    ...(machine.role === "controlplane" ? [wipingAction("replaceControlPlane", "Replace")] : []),
+    wipingAction("remove", "Remove"),
+  ];
   return (
     <>
-      <Action {...choice("reboot", "Reboot")} unless={unless} />
-      <More choices={[{ ...choice("powerOff", "Power off"), unless }, wipe("reset", "Reset"), ...replace, wipe("remove", "Remove")]} />
+      <Action {...action("reboot", "Reboot")} unless={unless} />
+      <MoreMenu choices={menuActions} />
     </>
   );
 }
 
-function NodeAction({ machine, kind, verb }: { machine: Machine; kind: string; verb: string }): JSX.Element {
+function MachineOperationForm({ machine, kind, verb }: { machine: Machine; kind: string; verb: string }): JSX.Element {
   const form = useForm({ replacement: "", noDrain: false, powerCycle: false, force: false, unreachable: false });
-  const all = useLive().machines.filter((it) => it.cluster === machine.cluster);
-  const others = all.filter((it) => it !== machine && it.role === "controlplane" && it.approval === "Approved");
-  // The name that is sent is the one to type.
-  const name = all.filter((it) => it.hostname === machine.hostname).length === 1 && machine.hostname ? machine.hostname : machine.name;
+  const clusterMachines = useLive().machines.filter(({ cluster }) => cluster === machine.cluster);
+  const replacements = clusterMachines.filter(
+    (other) => other !== machine && other.role === "controlplane" && other.approval === "Approved",
+  );
+  // To confirm, the user has to type the name that the request contains. So send the host name
+  // instead of the UUID, unless the host name is missing or ambiguous.
+  const isHostnameUnique = clusterMachines.filter(({ hostname }) => hostname === machine.hostname).length === 1;
+  const name = isHostnameUnique && machine.hostname ? machine.hostname : machine.name;
   return (
-    <Start verb={verb} request={{ ...form.values, kind, cluster: machine.cluster, machine: name }}>
-      {kind === "reboot" && <Checkbox label={POWER_CYCLE} {...form.flag("powerCycle")} />}
+    <StartOperation verb={verb} request={{ ...form.values, kind, cluster: machine.cluster, machine: name }}>
+      {kind === "reboot" && <Checkbox label={POWER_CYCLE_LABEL} {...form.flag("powerCycle")} />}
       {kind === "replaceControlPlane" && (
         <NativeSelect
           label="New control plane"
           description="The list has the other approved control planes. Approve the new machine as one first, under Add machine."
           required
-          data={["", ...others.map((it) => ({ value: it.name, label: nameOf(it) }))]}
+          data={["", ...replacements.map((replacement) => ({ value: replacement.name, label: nameOf(replacement) }))]}
           {...form.text("replacement")}
         />
       )}
-      {["reboot", "powerOff"].includes(kind) && <Checkbox label={DRAIN} {...form.flag("noDrain")} />}
+      {["reboot", "powerOff"].includes(kind) && <Checkbox label={NO_DRAIN_LABEL} {...form.flag("noDrain")} />}
       {["remove", "replaceControlPlane"].includes(kind) && (
         <Checkbox label="The machine is gone: do not wipe it (--unreachable)" {...form.flag("unreachable")} />
       )}
       {["reset", "remove"].includes(kind) && (
         <Checkbox label="Force: continue even if etcd loses its quorum or its last control plane" {...form.flag("force")} />
       )}
-    </Start>
+    </StartOperation>
   );
 }

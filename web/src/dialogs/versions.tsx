@@ -1,32 +1,50 @@
+// The input for choosing a Talos version, and the dialog that saves the running versions in a
+// cluster's spec.
+
 import { NativeSelect, TextInput } from "@mantine/core";
 import { useState, type JSX } from "react";
 import { api, type Cluster } from "../api/client";
-import { useAnswer, useMembers } from "../api/hooks";
-import type { Choice } from "../components/Action";
+import { useMembers, useResponse } from "../api/hooks";
+import type { ActionProps } from "../components/Action";
 import { Confirm } from "../components/Confirm";
-import { sentence } from "../text";
+import { asSentence } from "../text";
 
-const OTHER = "other";
+/** The value of the option that switches from the select to a text input. */
+const TYPE_ANOTHER = "other";
 
-/** Returns the releases of Talos that fit a cluster, the newest first. It asks again when the machines run other versions. */
-export function useOffered(cluster: string): { running: string[]; versions?: string[]; error?: string } {
-  const members = useMembers(cluster);
-  const running = [...new Set(members.map((it) => it.talosVersion))].filter(Boolean).sort();
-  const { answer, error } = useAnswer([cluster, ...running].join(), (signal) => api.versions.listTalosVersions({ cluster }, { signal }));
-  return { running, versions: answer?.versions, error };
+interface TalosReleases {
+  /** The distinct Talos versions that the cluster's machines run. */
+  running: string[];
+  /**
+   * The releases to which the cluster can be upgraded, newest first. Absent until they are read.
+   */
+  versions?: string[];
+  error?: string;
 }
 
-/** A list of versions. It becomes a text field on request, or if the Image Factory does not answer. */
-export function TalosVersion({
-  cluster,
-  value,
-  choose,
-}: {
+/**
+ * Reads the Talos releases for a cluster, and reads them again when its running versions change.
+ */
+export function useTalosReleases(cluster: string): TalosReleases {
+  const members = useMembers(cluster);
+  const running = [...new Set(members.map((machine) => machine.talosVersion))].filter(Boolean).sort();
+  const key = [cluster, ...running].join();
+  const { response, error } = useResponse(key, (signal) => api.versions.listTalosVersions({ cluster }, { signal }));
+  return { running, versions: response?.versions, error };
+}
+
+interface TalosVersionProps {
   cluster: Cluster;
   value: string;
   choose: (version: string) => void;
-}): JSX.Element {
-  const { running, versions, error } = useOffered(cluster.name);
+}
+
+/**
+ * A select of Talos versions. It becomes a text input if the user wants to type a version, or if
+ * the Image Factory does not respond.
+ */
+export function TalosVersion({ cluster, value, choose }: TalosVersionProps): JSX.Element {
+  const { running, versions, error } = useTalosReleases(cluster.name);
   const [isTyped, setTyped] = useState(false);
   if (isTyped || error)
     return (
@@ -34,33 +52,35 @@ export function TalosVersion({
         label="Version"
         required
         autoFocus={isTyped}
-        description={error ? sentence(error) : `The spec has ${cluster.talosVersion}.`}
+        description={error ? asSentence(error) : `The spec has ${cluster.talosVersion}.`}
         value={value}
         onChange={(event) => choose(event.target.value)}
       />
     );
-  const label = (version: string): string => {
-    if (running.length === 1 && running[0] === version) return `${version} (runs now: installs changed extensions)`;
+  const commonVersion = running.length === 1 ? running[0] : undefined;
+  const labelOf = (version: string): string => {
+    if (version === commonVersion) return `${version} (runs now: installs changed extensions)`;
     return version === cluster.talosVersion ? `${version} (in the spec)` : version;
   };
-  const all = new Set([...(versions ?? []), cluster.talosVersion, ...(running.length === 1 ? running : []), value].filter(Boolean));
+  const candidates = [...(versions ?? []), cluster.talosVersion, commonVersion ?? "", value].filter(Boolean);
+  const options = [...new Set(candidates)].map((version) => ({ value: version, label: labelOf(version) }));
   return (
     <NativeSelect
       label="Version"
       required
       data={[
         { value: "", label: versions ? "Choose one" : "Asking the Image Factory …" },
-        ...[...all].map((it) => ({ value: it, label: label(it) })),
-        { value: OTHER, label: "Type another one" },
+        ...options,
+        { value: TYPE_ANOTHER, label: "Type another one" },
       ]}
       value={value}
-      onChange={(event) => (event.target.value === OTHER ? setTyped(true) : choose(event.target.value))}
+      onChange={(event) => (event.target.value === TYPE_ANOTHER ? setTyped(true) : choose(event.target.value))}
     />
   );
 }
 
-/** The edit of the spec that follows an upgrade. */
-export function saveVersionsOf(cluster: string): Choice {
+/** Returns the action that writes the running versions into the cluster's spec after an upgrade. */
+export function saveVersionsAction(cluster: string): ActionProps {
   const children = <Confirm verb="Save" showsYaml call={(confirmation) => api.versions.saveRunningVersions({ cluster, confirmation })} />;
   return { label: "Update spec", title: `Update the spec of ${cluster}`, needs: ["update talosclusters"], children };
 }

@@ -1,3 +1,5 @@
+// The page that lists TalosAccessRequests, where a second user approves or denies them.
+
 import { Code } from "@mantine/core";
 import type { JSX } from "react";
 import { api, Health, type AccessRequest } from "../api/client";
@@ -7,23 +9,11 @@ import { Confirm } from "../components/Confirm";
 import { Empty, Page, Row, Section, Status, toneOf } from "../components/Page";
 
 export function AccessRequests(): JSX.Element {
-  const { accessRequests, session } = useLive();
-  const waits = (it: AccessRequest): boolean => it.state?.health === Health.WAITING;
+  const { accessRequests } = useLive();
   const groups = [
-    ["Waiting for a decision", accessRequests.filter(waits)],
-    ["Decided or expired", accessRequests.filter((it) => !waits(it))],
-  ] as const;
-  const decide = ({ name, requester }: AccessRequest, verb: string, approve: boolean): JSX.Element => (
-    <Action
-      label={verb}
-      title={`${verb} ${name}`}
-      needs={["approve talosaccessrequests"]}
-      unless={approve && requester === session?.user && "Another person must approve your request."}
-      look={approve ? "primary" : undefined}
-    >
-      <Confirm verb={verb} call={(confirmation) => api.access.decideAccessRequest({ name, approve, confirmation })} />
-    </Action>
-  );
+    { title: "Waiting for a decision", requests: accessRequests.filter(awaitsDecision) },
+    { title: "Decided or expired", requests: accessRequests.filter((request) => !awaitsDecision(request)) },
+  ].filter(({ requests }) => requests.length > 0);
   return (
     <Page
       title="Access requests"
@@ -35,31 +25,56 @@ export function AccessRequests(): JSX.Element {
           People ask for access with <Code>ichor talosconfig</Code>.
         </Empty>
       )}
-      {groups
-        .filter(([, all]) => all.length > 0)
-        .map(([title, all]) => (
-          <Section key={title} title={title}>
-            <div className="rows">
-              {all.map((it) => (
-                <Row
-                  key={it.name}
-                  tone={toneOf(it.state)}
-                  title={`${it.requester}: ${it.role} on ${it.cluster} for ${it.duration}`}
-                  about={[it.reason, it.state?.message].filter(Boolean).join(" · ")}
-                >
-                  {waits(it) ? (
-                    <>
-                      {decide(it, "Deny", false)}
-                      {decide(it, "Approve", true)}
-                    </>
-                  ) : (
-                    <Status state={it.state} />
-                  )}
-                </Row>
-              ))}
-            </div>
-          </Section>
-        ))}
+      {groups.map(({ title, requests }) => (
+        <Section key={title} title={title}>
+          <div className="rows">
+            {requests.map((request) => (
+              <RequestRow key={request.name} request={request} />
+            ))}
+          </div>
+        </Section>
+      ))}
     </Page>
+  );
+}
+
+function awaitsDecision(request: AccessRequest): boolean {
+  return request.state?.health === Health.WAITING;
+}
+
+function RequestRow({ request }: { request: AccessRequest }): JSX.Element {
+  const { requester, role, cluster, duration, reason, state } = request;
+  return (
+    <Row
+      tone={toneOf(state)}
+      title={`${requester}: ${role} on ${cluster} for ${duration}`}
+      about={[reason, state?.message].filter(Boolean).join(" · ")}
+    >
+      {awaitsDecision(request) ? (
+        <>
+          <DecisionButton request={request} approve={false} />
+          <DecisionButton request={request} approve />
+        </>
+      ) : (
+        <Status state={state} />
+      )}
+    </Row>
+  );
+}
+
+function DecisionButton({ request, approve }: { request: AccessRequest; approve: boolean }): JSX.Element {
+  const { session } = useLive();
+  const { name, requester } = request;
+  const verb = approve ? "Approve" : "Deny";
+  return (
+    <Action
+      label={verb}
+      title={`${verb} ${name}`}
+      needs={["approve talosaccessrequests"]}
+      unless={approve && requester === session?.user && "Another person must approve your request."}
+      look={approve ? "primary" : undefined}
+    >
+      <Confirm verb={verb} call={(confirmation) => api.access.decideAccessRequest({ name, approve, confirmation })} />
+    </Action>
   );
 }

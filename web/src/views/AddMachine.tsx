@@ -1,28 +1,21 @@
-import { Text } from "@mantine/core";
+// The "Add machine" page. It lists the machines that discovery has found, so that the user can
+// approve or reclaim them.
+
 import type { JSX, ReactNode } from "react";
 import { useLive } from "../api/live";
-import { Action, More } from "../components/Action";
-import { Page, Row, Section, Status, To, toneOf } from "../components/Page";
-import { Decide, Look, reclaimOf } from "../dialogs/machines";
+import { Action, MoreMenu } from "../components/Action";
+import { Dimmed, Page, Row, Section, Status, TextLink, toneOf } from "../components/Page";
+import { ApprovalButtons, DiscoveryForm, reclaimAction } from "../dialogs/machines";
 import { nameOf } from "../text";
 
-function Rows({ none, children }: { none: string; children: ReactNode[] }): JSX.Element {
-  return (
-    <div className="rows">
-      {children.length > 0 ? (
-        children
-      ) : (
-        <Text size="sm" c="dimmed">
-          {none}
-        </Text>
-      )}
-    </div>
-  );
+function Rows({ emptyText, children }: { emptyText: string; children: ReactNode[] }): JSX.Element {
+  return <div className="rows">{children.length > 0 ? children : <Dimmed>{emptyText}</Dimmed>}</div>;
 }
 
 export function AddMachine(): JSX.Element {
   const { machines, clusters, reclaims } = useLive();
-  const rejected = machines.filter((it) => it.approval === "Rejected");
+  const awaitingApproval = machines.filter((machine) => machine.awaitsApproval);
+  const rejected = machines.filter((machine) => machine.approval === "Rejected");
   const configured = clusters.flatMap(({ name: cluster, orphanAddresses, alreadyConfiguredAddresses }) => [
     ...orphanAddresses.map((address) => ({ cluster, address, isOrphan: true })),
     ...alreadyConfiguredAddresses.map((address) => ({ cluster, address, isOrphan: false })),
@@ -40,42 +33,40 @@ export function AddMachine(): JSX.Element {
             needs={["patch talosclusters"]}
             unless={clusters.length === 0 && "There is no cluster yet."}
           >
-            <Look />
+            <DiscoveryForm />
           </Action>
-          <More choices={[reclaimOf({})]} />
+          <MoreMenu choices={[reclaimAction({})]} />
         </>
       }
     >
       <Section title="Waiting for approval">
-        <Rows none="No machine waits in maintenance mode.">
-          {machines
-            .filter((it) => it.awaitsApproval)
-            .map((it) => (
-              <Row
-                key={it.name}
-                tone="waiting"
-                title={<To href={`/machines/${it.name}`}>{nameOf(it)}</To>}
-                about={[it.hardware, it.name, it.cluster && `found by ${it.cluster}`].filter(Boolean).join(" · ")}
-              >
-                <Decide machine={it} />
-              </Row>
-            ))}
+        <Rows emptyText="No machine waits in maintenance mode.">
+          {awaitingApproval.map((machine) => (
+            <Row
+              key={machine.name}
+              tone="waiting"
+              title={<TextLink href={`/machines/${machine.name}`}>{nameOf(machine)}</TextLink>}
+              about={[machine.hardware, machine.name, machine.cluster && `found by ${machine.cluster}`].filter(Boolean).join(" · ")}
+            >
+              <ApprovalButtons machine={machine} />
+            </Row>
+          ))}
         </Rows>
       </Section>
       <Section title="Already configured">
-        <Rows none="Discovery has found no machine that has a configuration but no TalosMachine.">
-          {configured.map((it) => (
+        <Rows emptyText="Discovery has found no machine that has a configuration but no TalosMachine.">
+          {configured.map((found) => (
             <Row
-              key={it.cluster + it.address}
-              tone={it.isOrphan ? "waiting" : "inactive"}
-              title={it.address}
+              key={found.cluster + found.address}
+              tone={found.isOrphan ? "waiting" : "inactive"}
+              title={found.address}
               about={
-                it.isOrphan
-                  ? `An orphan: a Node of ${it.cluster} without a TalosMachine. To keep its data, use ichor adopt instead.`
-                  : `Found by ${it.cluster}, but none of its Nodes. A reclaim needs its talosconfig.`
+                found.isOrphan
+                  ? `An orphan: a Node of ${found.cluster} without a TalosMachine. To keep its data, use ichor adopt instead.`
+                  : `Found by ${found.cluster}, but none of its Nodes. A reclaim needs its talosconfig.`
               }
             >
-              <Action {...reclaimOf(it)} />
+              <Action {...reclaimAction(found)} />
             </Row>
           ))}
         </Rows>
@@ -83,9 +74,14 @@ export function AddMachine(): JSX.Element {
       {rejected.length > 0 && (
         <Section title="Rejected">
           <div className="rows">
-            {rejected.map((it) => (
-              <Row key={it.name} tone="inactive" title={<To href={`/machines/${it.name}`}>{nameOf(it)}</To>} about={it.name}>
-                <Decide machine={it} />
+            {rejected.map((machine) => (
+              <Row
+                key={machine.name}
+                tone="inactive"
+                title={<TextLink href={`/machines/${machine.name}`}>{nameOf(machine)}</TextLink>}
+                about={machine.name}
+              >
+                <ApprovalButtons machine={machine} />
               </Row>
             ))}
           </div>
@@ -94,14 +90,14 @@ export function AddMachine(): JSX.Element {
       {reclaims.length > 0 && (
         <Section title="Reclaims">
           <div className="rows">
-            {reclaims.map((it) => (
+            {reclaims.map((reclaim) => (
               <Row
-                key={it.name}
-                tone={toneOf(it.state)}
-                title={<To href={`/add/${it.name}`}>Reclaim of {it.address}</To>}
-                about={it.state?.message}
+                key={reclaim.name}
+                tone={toneOf(reclaim.state)}
+                title={<TextLink href={`/add/${reclaim.name}`}>Reclaim of {reclaim.address}</TextLink>}
+                about={reclaim.state?.message}
               >
-                <Status state={it.state} />
+                <Status state={reclaim.state} />
               </Row>
             ))}
           </div>

@@ -1,15 +1,18 @@
+// The page that lists etcd backups with their snapshots, and lets the user take or restore a
+// snapshot.
+
 import { Group, NativeSelect, Stack, Text, TextInput } from "@mantine/core";
 import type { JSX, ReactNode } from "react";
 import { api, type Backup, type Snapshot } from "../api/client";
 import { useCall } from "../api/hooks";
 import { useLive } from "../api/live";
-import { Action, Guarded, More, type Choice } from "../components/Action";
+import { Action, GuardedButton, MoreMenu, type ActionProps } from "../components/Action";
 import { Ago, Command, Preformatted } from "../components/Details";
 import { useForm } from "../components/form";
 import { Empty, Failure, Note, Page, Row, Section, Status } from "../components/Page";
-import { backupOf } from "../dialogs/backup";
-import { Start } from "../dialogs/operations";
-import { moment, scheduleOf, sentence } from "../text";
+import { backupAction } from "../dialogs/backup";
+import { StartOperation } from "../dialogs/operations";
+import { asSentence, formatSchedule, formatTime } from "../text";
 
 export function Backups(): JSX.Element {
   const { backups, clusters } = useLive();
@@ -18,21 +21,21 @@ export function Backups(): JSX.Element {
       title="Backups"
       kind="TalosEtcdBackup"
       about="Snapshots of etcd."
-      actions={<Action {...backupOf(clusters.map((it) => it.name))} look="primary" />}
+      actions={<Action {...backupAction(clusters.map((cluster) => cluster.name))} look="primary" />}
     >
       {backups.length === 0 && <Empty title="No backups">Without one, a lost etcd cannot be restored.</Empty>}
-      {backups.map((it) => (
-        <One key={it.name} backup={it} />
+      {backups.map((backup) => (
+        <BackupSection key={backup.name} backup={backup} />
       ))}
     </Page>
   );
 }
 
-function One({ backup }: { backup: Backup }): JSX.Element {
+function BackupSection({ backup }: { backup: Backup }): JSX.Element {
   const { name, cluster, state, destination, warnings, snapshots } = backup;
   const { busy, error, run } = useCall();
-  const request = (): void => run(async () => void (await api.backups.requestSnapshot({ name })));
-  const restore: Choice = {
+  const requestSnapshot = (): void => run(() => api.backups.requestSnapshot({ name }));
+  const restore: ActionProps = {
     label: "Restore",
     title: `Restore ${cluster}`,
     needs: ["create talosoperations", "wipe talosmachines"],
@@ -46,72 +49,76 @@ function One({ backup }: { backup: Backup }): JSX.Element {
       side={
         <Group gap="xs">
           <Status state={state} />
-          <Guarded label="Back up now" needs={["patch talosetcdbackups"]} busy={busy || backup.busy} onClick={request} />
-          <More name={`More for ${name}`} choices={[restore]} />
+          <GuardedButton label="Back up now" needs={["patch talosetcdbackups"]} busy={busy || backup.busy} onClick={requestSnapshot} />
+          <MoreMenu name={`More for ${name}`} choices={[restore]} />
         </Group>
       }
     >
       <Stack gap="sm">
         <Text size="sm" c="dimmed">
-          Cluster {cluster} · <span title={backup.schedule}>{scheduleOf(backup.cron, backup.timeZone)}</span>
-          {backup.nextTime && `, next on ${moment(backup.nextTime)}`} · {destination}
+          Cluster {cluster} · <span title={backup.schedule}>{formatSchedule(backup.cron, backup.timeZone)}</span>
+          {backup.nextTime && `, next on ${formatTime(backup.nextTime)}`} · {destination}
         </Text>
         <Failure error={error} />
-        {warnings.map((it) => (
-          <Note key={it} tone="waiting">
-            {sentence(it)}
+        {warnings.map((warning) => (
+          <Note key={warning} tone="waiting">
+            {asSentence(warning)}
           </Note>
         ))}
         {snapshots.length === 0 && <Text size="sm">No snapshot yet.</Text>}
         <div className="rows">
-          {snapshots.map((it) => (
+          {snapshots.map((snapshot) => (
             <Row
-              key={it.name}
+              key={snapshot.name}
               tone="good"
-              title={it.name}
+              title={snapshot.name}
               about={
                 <>
-                  <Ago time={it.time} /> · {it.size} · {it.encrypted ? "encrypted" : "not encrypted"}
+                  <Ago time={snapshot.time} /> · {snapshot.size} · {snapshot.encrypted ? "encrypted" : "not encrypted"}
                 </>
               }
             />
           ))}
         </div>
-        <Verify backup={backup} />
+        <VerifyCommand backup={backup} />
       </Stack>
     </Section>
   );
 }
 
-/** The command that checks the newest snapshot. */
-function Verify({ backup: { name, destination, inClaim, snapshots } }: { backup: Backup }): ReactNode {
+/** Shows the command that checks whether the newest snapshot can be restored. */
+function VerifyCommand({ backup }: { backup: Backup }): ReactNode {
+  const { name, destination, inClaim, snapshots } = backup;
   const [newest] = snapshots;
-  return (
-    newest && (
-      <Command
-        label={`Check that ${name} can be restored${inClaim ? `. First copy its snapshots (${destination}) to FOLDER` : ""}`}
-        args={`backup verify ${inClaim ? "--from FOLDER" : name}${newest.encrypted ? " --identity key.txt" : ""}`}
-      />
-    )
-  );
+  if (!newest) return null;
+  // Only Pods can read a PVC, so the CLI needs a local copy of the snapshots in it.
+  const copyHint = inClaim ? `. First copy its snapshots (${destination}) to FOLDER` : "";
+  const source = inClaim ? "--from FOLDER" : name;
+  const identityFlag = newest.encrypted ? " --identity key.txt" : "";
+  return <Command label={`Check that ${name} can be restored${copyHint}`} args={`backup verify ${source}${identityFlag}`} />;
 }
 
+/**
+ * The restore dialog. It creates an operation, unless Ichor runs in the cluster to be restored. In
+ * that case it shows the CLI command.
+ */
 function Restore({ backup }: { backup: Backup }): JSX.Element {
   const form = useForm({ snapshot: backup.snapshots[0]?.name ?? "", identitySecret: "" });
   const { clusters } = useLive();
-  const snapshot = backup.snapshots.find((it) => it.name === form.values.snapshot);
-  const all = backup.snapshots.map((it) => ({ value: it.name, label: moment(it.time) }));
-  const choice = <NativeSelect label="Snapshot" data={all} {...form.text("snapshot")} />;
-  if (clusters.some((it) => it.name === backup.cluster && it.runsIchor))
+  const snapshot = backup.snapshots.find(({ name }) => name === form.values.snapshot);
+  const options = backup.snapshots.map(({ name, time }) => ({ value: name, label: formatTime(time) }));
+  const snapshotSelect = <NativeSelect label="Snapshot" data={options} {...form.text("snapshot")} />;
+  const runsIchor = clusters.some((cluster) => cluster.name === backup.cluster && cluster.runsIchor);
+  if (runsIchor)
     return (
       <Stack>
-        {choice}
+        {snapshotSelect}
         {snapshot && <RestoreCommand backup={backup} snapshot={snapshot} />}
       </Stack>
     );
   return (
-    <Start verb="Restore" request={{ ...form.values, kind: "etcdRestore", cluster: backup.cluster, backup: backup.name }}>
-      {choice}
+    <StartOperation verb="Restore" request={{ ...form.values, kind: "etcdRestore", cluster: backup.cluster, backup: backup.name }}>
+      {snapshotSelect}
       {snapshot?.encrypted && (
         <TextInput
           label="Secret with the identity"
@@ -120,16 +127,16 @@ function Restore({ backup }: { backup: Backup }): JSX.Element {
           {...form.text("identitySecret")}
         />
       )}
-    </Start>
+    </StartOperation>
   );
 }
 
 function RestoreCommand({ backup, snapshot }: { backup: Backup; snapshot: Snapshot }): JSX.Element {
-  const secrets = snapshot.encrypted ? "--identity key.txt" : "--bundle secrets.yaml --control-planes ADDRESS,...";
+  const secretFlags = snapshot.encrypted ? "--identity key.txt" : "--bundle secrets.yaml --control-planes ADDRESS,...";
   return (
     <Stack>
       <Text size="sm">Ichor runs in this cluster, so an operation would be lost with etcd. Restore it from your computer:</Text>
-      <Preformatted label="Command" text={`${backup.restoreCommand} --snapshot ${snapshot.name} ${secrets}`} />
+      <Preformatted label="Command" text={`${backup.restoreCommand} --snapshot ${snapshot.name} ${secretFlags}`} />
     </Stack>
   );
 }

@@ -1,21 +1,27 @@
+// The page of one cluster: its tasks, machines, upcoming and past operations, and settings.
+
 import { Stack } from "@mantine/core";
 import { useReducer, type JSX } from "react";
+import type { Cluster, Machine } from "../api/client";
 import { useDetails, useMembers } from "../api/hooks";
 import { useLive } from "../api/live";
-import { Action, More } from "../components/Action";
+import { Action, MoreMenu } from "../components/Action";
 import { Events } from "../components/Details";
-import { Failure, Loading, Note, Page, Status } from "../components/Page";
-import { isOpen } from "../components/progress";
-import { backupOf } from "../dialogs/backup";
-import { defragmentOf, rebootOf, shutdownOf, upgradeOf } from "../dialogs/operations";
-import { saveVersionsOf } from "../dialogs/versions";
-import { isNewer, kubernetesOf, sentence } from "../text";
-import { Access, Backups, Etcd, Extensions, extensionsOf, Schedule, Ups } from "./cluster/cards";
+import { Failure, LoadingOrFailure, Note, Page, Status } from "../components/Page";
+import { isOpen, stateKeyOf } from "../components/progress";
+import { backupAction } from "../dialogs/backup";
+import { defragmentAction, rebootAction, shutdownAction, upgradeAction } from "../dialogs/operations";
+import { saveVersionsAction } from "../dialogs/versions";
+import { asSentence, isNewer, kubernetesVersionOf } from "../text";
+import { Access, Backups, Etcd, Extensions, extensionsAction, Schedule, Ups } from "./cluster/cards";
 import { MachinesCard } from "./cluster/MachinesCard";
-import { History, Newer, Next } from "./cluster/work";
-import { Calm, Tasks } from "./Tasks";
+import { Agenda, History, UpgradeOffers } from "./cluster/work";
+import { NoTasksNote, Tasks } from "./Tasks";
 
-/** Any other condition that is true is a warning. */
+/**
+ * Condition types that the page never shows as a warning, because other parts of the page cover
+ * them. Every other condition becomes a warning while it is true.
+ */
 const SHOWN_ELSEWHERE = [
   "Ready",
   "Healthy",
@@ -33,37 +39,51 @@ const SHOWN_ELSEWHERE = [
 
 export function ClusterPage({ name }: { name: string }): JSX.Element {
   const { clusters, operations, backups, overview, outage } = useLive();
-  const cluster = clusters.find((it) => it.name === name);
+  const cluster = clusters.find((candidate) => candidate.name === name);
   const members = useMembers(name);
-  const [saves, done] = useReducer((number: number) => number + 1, 0);
-  // Each reading lists all machines, so a step of a rollout causes none.
-  const work = operations.filter((it) => it.cluster === name && isOpen(it)).map((it) => it.name + it.state?.word);
-  const version = [cluster?.talosVersion, cluster?.kubernetesVersion, saves, work, backups.map((it) => it.nextTime)].join();
-  const { details, error } = useDetails("TalosCluster", name, version);
+  const [saveCount, countSave] = useReducer((previous: number) => previous + 1, 0);
+
+  // To return a cluster's details, the server lists all machines. That is too costly for each step
+  // of a rollout, so the key follows only the overall state of each open operation.
+  const openOperations = operations.filter((operation) => operation.cluster === name && isOpen(operation));
+  const refreshKey = [
+    cluster?.talosVersion,
+    cluster?.kubernetesVersion,
+    saveCount,
+    openOperations.map((operation) => operation.name + stateKeyOf(operation)),
+    backups.map((backup) => backup.nextTime),
+  ].join();
+  const { details, error } = useDetails("TalosCluster", name, refreshKey);
   if (!cluster)
     return (
       <Page title={name} kind="TalosCluster">
-        {error ? <Failure error={error} /> : <Loading />}
+        <LoadingOrFailure error={error} />
       </Page>
     );
-  const own = details?.cluster;
-  const isTask = (reason: string): boolean => overview?.items.some((it) => it.cluster === name && it.state?.reason === reason) ?? false;
-  const warnings =
-    details?.conditions.filter((it) => it.status === "True" && !SHOWN_ELSEWHERE.includes(it.type) && !isTask(it.reason)) ?? [];
-  const cilium = details?.conditions.find((it) => it.type === "Cilium" && it.status !== "True" && !isTask(it.reason));
-  const about = [cluster.endpoint, own && `contract ${own.versionContract}`, details?.owner && `managed by ${details.owner}`];
-  const isBehind = members.some(
-    (it) => isNewer(it.talosVersion, cluster.talosVersion) || isNewer(kubernetesOf(it), cluster.kubernetesVersion),
-  );
-  const saveVersions = { ...saveVersionsOf(name), unless: !isBehind && "No machine runs a newer version than the spec has." };
-  const edited = own && { cluster: name, details: own, digest: details.digest, done };
-  const rare = [
-    rebootOf(name),
-    ...(edited ? [extensionsOf(edited)] : []),
-    backupOf([name]),
-    saveVersions,
-    defragmentOf(name),
-    shutdownOf(name),
+
+  const conditions = details?.conditions ?? [];
+  const isTask = (reason: string): boolean =>
+    overview?.items.some((item) => item.cluster === name && item.state?.reason === reason) ?? false;
+  const conditionsWithoutTask = conditions.filter(({ reason }) => !isTask(reason));
+  const warnings = conditionsWithoutTask.filter(({ type, status }) => status === "True" && !SHOWN_ELSEWHERE.includes(type));
+  const cilium = conditionsWithoutTask.find(({ type, status }) => type === "Cilium" && status !== "True");
+  const mainsPower = conditions.find(({ type }) => type === "MainsPower");
+
+  const clusterDetails = details?.cluster;
+  const about = [
+    cluster.endpoint,
+    clusterDetails && `contract ${clusterDetails.versionContract}`,
+    details?.owner && `managed by ${details.owner}`,
+  ];
+  const settings = clusterDetails && { cluster: name, details: clusterDetails, digest: details.digest, done: countSave };
+  const isSpecBehind = members.some((machine) => runsNewerVersion(machine, cluster));
+  const menuActions = [
+    rebootAction(name),
+    ...(settings ? [extensionsAction(settings)] : []),
+    backupAction([name]),
+    { ...saveVersionsAction(name), unless: !isSpecBehind && "No machine runs a newer version than the spec has." },
+    defragmentAction(name),
+    shutdownAction(name),
   ];
   return (
     <Page
@@ -72,40 +92,45 @@ export function ClusterPage({ name }: { name: string }): JSX.Element {
       badge={<Status state={cluster.state} />}
       actions={
         <>
-          <Action {...upgradeOf(cluster)} look="primary" />
-          <More choices={rare} />
+          <Action {...upgradeAction(cluster)} look="primary" />
+          <MoreMenu choices={menuActions} />
         </>
       }
     >
       <Tasks cluster={name} />
       <MachinesCard cluster={cluster} title="Machines">
-        <Newer cluster={cluster} kubernetes={own?.nextKubernetes} />
+        <UpgradeOffers cluster={cluster} kubernetes={clusterDetails?.nextKubernetes} />
       </MachinesCard>
-      {clusters.length === 1 && <Calm />}
+      {clusters.length === 1 && <NoTasksNote />}
       {!outage && <Failure error={error} />}
-      {warnings.map((it) => (
-        <Note key={it.type} tone="waiting">
-          {sentence(it.message)}
+      {warnings.map((warning) => (
+        <Note key={warning.type} tone="waiting">
+          {asSentence(warning.message)}
         </Note>
       ))}
-      {cilium && <Note tone="inactive">Cilium: {sentence(cilium.message)}</Note>}
+      {cilium && <Note tone="inactive">Cilium: {asSentence(cilium.message)}</Note>}
       <div className="columns">
-        {own && <Next agenda={own.agenda} />}
+        {clusterDetails && <Agenda agenda={clusterDetails.agenda} />}
         <History cluster={name} />
       </div>
       <div className="columns">
         <Stack>
           <Etcd cluster={cluster} />
           <Backups cluster={name} />
-          <Ups power={details?.conditions.find((it) => it.type === "MainsPower")} />
-          {own && <Access cluster={name} details={own} />}
+          <Ups power={mainsPower} />
+          {clusterDetails && <Access cluster={name} details={clusterDetails} />}
         </Stack>
         <Stack>
-          {edited && <Extensions {...edited} />}
-          {edited && <Schedule {...edited} />}
+          {settings && <Extensions {...settings} />}
+          {settings && <Schedule {...settings} />}
         </Stack>
       </div>
-      <Events details={details} shown={5} />
+      <Events details={details} limit={5} />
     </Page>
   );
+}
+
+/** Whether a machine runs a newer Talos or Kubernetes version than its cluster's spec has. */
+function runsNewerVersion(machine: Machine, cluster: Cluster): boolean {
+  return isNewer(machine.talosVersion, cluster.talosVersion) || isNewer(kubernetesVersionOf(machine), cluster.kubernetesVersion);
 }

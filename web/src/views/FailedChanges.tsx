@@ -1,3 +1,5 @@
+// The banner that reports a failed configuration change and offers to revert it.
+
 import { Button, Code, Group, Stack, Text } from "@mantine/core";
 import { useState, type JSX, type ReactNode } from "react";
 import { Link, useLocation } from "wouter";
@@ -6,16 +8,22 @@ import { useLive } from "../api/live";
 import { Action } from "../components/Action";
 import { Confirm } from "../components/Confirm";
 import { Note } from "../components/Page";
-import { acceptanceOf, tryAgainOf } from "../dialogs/machines";
-import { sentence } from "../text";
+import { acceptAction, tryAgainAction } from "../dialogs/machines";
+import { asSentence } from "../text";
 
-/** Stands above every page, so that the first button always leads to the revert. */
+/**
+ * Shows a banner for each failed change. The banners are at the top of every page, so that the
+ * first button that a user sees leads to the revert.
+ */
 export function FailedChanges(): ReactNode {
   const { overview, clusters } = useLive();
   return overview?.failedChanges.map((change) => <Banner key={change.cluster} change={change} namesCluster={clusters.length > 1} />);
 }
 
-/** On a phone, the whole banner would fill the screen. So it shows only its title and the revert until a person expands it. */
+/**
+ * The banner of one failed change. The full text would fill a phone's screen, so a narrow screen
+ * shows only the title and the revert until the user expands the banner.
+ */
 function Banner({ change, namesCluster }: { change: FailedChange; namesCluster: boolean }): JSX.Element {
   const [isExpanded, setExpanded] = useState(false);
   return (
@@ -25,11 +33,11 @@ function Banner({ change, namesCluster }: { change: FailedChange; namesCluster: 
           <b>{namesCluster ? `${change.cluster} · ${change.title}` : change.title}</b>
           <div className="collapsible">
             {change.paragraphs.map((text, index) => (
-              <div key={index}>{sentence(text)}</div>
+              <div key={index}>{asSentence(text)}</div>
             ))}
           </div>
           <Group gap="xs">
-            <Buttons change={change} />
+            <Remedies change={change} />
             <Button className="narrow" variant="default" aria-expanded={isExpanded} onClick={() => setExpanded(!isExpanded)}>
               {isExpanded ? "Collapse" : "Expand"}
             </Button>
@@ -40,27 +48,30 @@ function Banner({ change, namesCluster }: { change: FailedChange; namesCluster: 
   );
 }
 
-function Buttons({ change: { cluster, steps, machines } }: { change: FailedChange }): JSX.Element {
+/**
+ * The buttons of a banner: the reverts, the manual steps, the log with the error, and acceptances.
+ */
+function Remedies({ change }: { change: FailedChange }): JSX.Element {
+  const { cluster, steps } = change;
   const [path] = useLocation();
-  const machine = useLive().machines.find(({ name, causeLog }) => machines.includes(name) && causeLog);
-  const opensPatch = (step: Step): boolean => step.dialog === "patch" && (step.deletes || path !== `/patches/${step.subject}`);
-  const reverts = steps.filter(opensPatch);
+  const machine = useLive().machines.find(({ name, causeLog }) => change.machines.includes(name) && causeLog);
+  // A revert that edits a patch links to the patch's page. On that page the link would do nothing,
+  // so there the revert is listed as a manual step.
+  const hasRevertButton = (step: Step): boolean => step.dialog === "patch" && (step.deletes || path !== `/patches/${step.subject}`);
+  const reverts = steps.filter(hasRevertButton);
   const acceptances = steps.filter((step) => step.dialog === "accept");
-  const others = steps.filter((step) => !opensPatch(step) && step.dialog !== "accept");
-  const help = reverts.length > 0 ? "More steps" : "How to revert";
+  const manualSteps = steps.filter((step) => !hasRevertButton(step) && step.dialog !== "accept");
+  const helpLabel = reverts.length > 0 ? "More steps" : "How to revert";
   return (
     <>
       {reverts.map((step) => (
         <Revert key={step.subject} step={step} />
       ))}
-      {others.length > 0 && (
-        <Action label={help} title={help} needs={[]} look={reverts.length > 0 ? undefined : "primary"}>
+      {manualSteps.length > 0 && (
+        <Action label={helpLabel} title={helpLabel} needs={[]} look={reverts.length > 0 ? undefined : "primary"}>
           <Stack gap="sm">
-            {others.map(({ text, command, dialog }) => (
-              <Text key={text + command} size="sm">
-                {command ? `${text}${dialog === "patch" ? " in the editor on this page, or with" : ":"} ` : sentence(text)}
-                {command && <Code>{command}</Code>}
-              </Text>
+            {manualSteps.map((step) => (
+              <ManualStep key={step.text + step.command} step={step} />
             ))}
           </Stack>
         </Action>
@@ -72,13 +83,26 @@ function Buttons({ change: { cluster, steps, machines } }: { change: FailedChang
           </Button>
         )}
         {acceptances.map(({ subject }) => (
-          <Action key={subject} {...(subject === "tryAgain" ? tryAgainOf(cluster) : acceptanceOf(cluster))} />
+          <Action key={subject} {...(subject === "tryAgain" ? tryAgainAction(cluster) : acceptAction(cluster))} />
         ))}
       </div>
     </>
   );
 }
 
+function ManualStep({ step }: { step: Step }): JSX.Element {
+  const { text, command, dialog } = step;
+  if (!command) return <Text size="sm">{asSentence(text)}</Text>;
+  const leadIn = dialog === "patch" ? " in the editor on this page, or with" : ":";
+  return (
+    <Text size="sm">
+      {`${text}${leadIn} `}
+      <Code>{command}</Code>
+    </Text>
+  );
+}
+
+/** The button that reverts a patch. It either opens the patch's editor or deletes the patch. */
 function Revert({ step: { subject: name, deletes } }: { step: Step }): JSX.Element {
   const [, navigate] = useLocation();
   const label = `Revert patch ${name}`;

@@ -1,14 +1,16 @@
+// The page of one machine, with tabs for its overview, services, logs, configuration and history.
+
 import { lazy, Suspense, type JSX, type ReactNode } from "react";
 import { Link, Redirect } from "wouter";
-import { Health, type GetObjectResponse, type Machine } from "../api/client";
+import { Health, Situation, type GetObjectResponse, type Machine } from "../api/client";
 import { useDetails } from "../api/hooks";
 import { useLive } from "../api/live";
 import { Action } from "../components/Action";
 import { Conditions } from "../components/Details";
-import { Failure, Loading, Note, Page, Section, Status, To } from "../components/Page";
-import { acceptanceOf, Decide } from "../dialogs/machines";
+import { Failure, Loading, Note, Page, Section, Status, TextLink } from "../components/Page";
+import { acceptAction, ApprovalButtons } from "../dialogs/machines";
 import { MachineActions } from "../dialogs/operations";
-import { nameOf, roleOf, words } from "../text";
+import { formatRole, humanize, nameOf } from "../text";
 import { Configuration } from "./machine/Configuration";
 import { Description } from "./machine/Description";
 import { History } from "./machine/History";
@@ -18,22 +20,31 @@ import { useVitals, type Vitals } from "./machine/vitals";
 
 const Logs = lazy(() => import("./machine/Logs"));
 
-export function MachinePage({ name, tab: wanted }: { name: string; tab?: string }): JSX.Element {
+export function MachinePage({ name, tab: requestedTab }: { name: string; tab?: string }): JSX.Element {
   const { machines, overview } = useLive();
-  const machine = machines.find((it) => it.name === name);
-  // The note above the page has its cause and its next steps.
+  const machine = machines.find((candidate) => candidate.name === name);
+  // The banner of a failed change already shows the cause and the next steps, so this page does not
+  // repeat them.
   const failedChange = overview?.failedChanges.find((change) => change.machines.includes(name));
   const hasFailedChange = Boolean(failedChange);
   const { details, error } = useDetails("TalosMachine", name, machine);
   const isMember = machine?.approval === "Approved";
   const isLive = isMember && !machine.awaitsApproval && machine.state?.health !== Health.POWERED_OFF;
   const tabs = isLive ? ["overview", "services", "logs", "configuration", "history"] : ["overview", "history"];
-  const tab = tabs.find((it) => it === wanted) ?? "overview";
-  // A browser has few connections to one server, so a tab reads only one stream.
-  const vitals = useVitals(isLive && tab !== "logs" ? name : "");
-  // The address may have another name of the machine.
-  if (details && details.name !== name)
-    return <Redirect to={`/machines/${details.name}${wanted ? `/${wanted}${location.search}` : ""}`} replace />;
+  const currentTab = tabs.find((tab) => tab === requestedTab) ?? "overview";
+  // A browser allows only a few connections to one server. The logs tab has its own stream, so the
+  // stream of vitals is closed there.
+  const vitals = useVitals(isLive && currentTab !== "logs" ? name : "");
+
+  // The URL may identify the machine by its host name or address. Redirect to the object's name.
+  if (details && details.name !== name) {
+    const tabPath = requestedTab ? `/${requestedTab}${location.search}` : "";
+    return <Redirect to={`/machines/${details.name}${tabPath}`} replace />;
+  }
+
+  // After a failed read, the previous details stay visible as long as the machine still exists.
+  const showsError = Boolean(error) && !(machine && details);
+  const showsNextStep = isMember && !hasFailedChange && machine.state?.situation !== Situation.WORKING;
   return (
     <Page
       title={machine ? nameOf(machine) : name}
@@ -42,74 +53,77 @@ export function MachinePage({ name, tab: wanted }: { name: string; tab?: string 
       about={
         machine?.cluster && (
           <>
-            {roleOf(machine.role) || "Machine"} of <To href={`/clusters/${machine.cluster}`}>{machine.cluster}</To>
+            {formatRole(machine.role) || "Machine"} of <TextLink href={`/clusters/${machine.cluster}`}>{machine.cluster}</TextLink>
           </>
         )
       }
       actions={
         machine && (
           <>
-            {(!isMember || machine.awaitsApproval) && <Decide machine={machine} />}
-            {machine.awaitsReview && <Action {...acceptanceOf(machine.cluster)} label="Review the change" look="primary" />}
+            {(!isMember || machine.awaitsApproval) && <ApprovalButtons machine={machine} />}
+            {machine.awaitsReview && <Action {...acceptAction(machine.cluster)} label="Review the change" look="primary" />}
             {isMember && <MachineActions machine={machine} />}
           </>
         )
       }
     >
-      {error && !(machine && details) ? (
-        <Failure error={error} />
-      ) : details ? (
+      {showsError && <Failure error={error} />}
+      {!showsError && !details && <Loading />}
+      {!showsError && details && (
         <>
           <nav className="tabs" aria-label="Machine">
-            {tabs.map((it) => (
-              <Link key={it} href={`/machines/${name}/${it}`} aria-current={it === tab ? "page" : undefined}>
-                {words(it)}
+            {tabs.map((tab) => (
+              <Link key={tab} href={`/machines/${name}/${tab}`} aria-current={tab === currentTab ? "page" : undefined}>
+                {humanize(tab)}
               </Link>
             ))}
           </nav>
-          {tab === "overview" && (
+          {currentTab === "overview" && (
             <>
               {isLive && <Load name={name} vitals={vitals} isReady={machine.state?.health === Health.GOOD} />}
-              {isMember && !hasFailedChange && machine.state?.word !== "Working" && (
-                <Next machine={machine} text={details.next} vitals={vitals} />
-              )}
+              {showsNextStep && <NextStep machine={machine} text={details.next} vitals={vitals} />}
               <div className="columns">
                 <Section title="Details">
                   {machine && details.machine && <Description machine={machine} details={details.machine} />}
                 </Section>
-                <Conditions details={details} said={failedChange?.paragraphs ?? [machine?.state?.cause ?? ""]} />
+                <Conditions details={details} alreadyShown={failedChange?.paragraphs ?? [machine?.state?.cause ?? ""]} />
               </div>
             </>
           )}
-          {tab === "services" && <Services name={name} vitals={vitals} />}
-          {tab === "logs" && (
+          {currentTab === "services" && <Services name={name} vitals={vitals} />}
+          {currentTab === "logs" && (
             <Suspense fallback={<Loading />}>
               <Logs name={name} causeSearch={causeSearchOf(details)} />
             </Suspense>
           )}
-          {tab === "configuration" && machine && <Configuration machine={machine} />}
-          {tab === "history" && <History details={details} bootTime={vitals.latest?.bootTime} />}
+          {currentTab === "configuration" && machine && <Configuration machine={machine} />}
+          {currentTab === "history" && <History details={details} bootTime={vitals.latest?.bootTime} />}
         </>
-      ) : (
-        <Loading />
       )}
     </Page>
   );
 }
 
-/** Returns the text in the log of Talos's controllers that selects the lines about the fault of a machine. */
+/**
+ * Returns the search term that finds a machine's fault in the log of the Talos controllers. The
+ * term is the controller's name if exactly one controller has failed.
+ */
 function causeSearchOf({ conditions }: GetObjectResponse): string {
-  const checks = conditions.find(({ type }) => type === "FailedChecks")?.message.split(", ") ?? [];
-  const [controller, ...others] = checks.filter((check) => check !== "nameServers");
-  if (controller && others.length === 0) return controller;
-  return controller || conditions.some(({ type }) => type === "ControllerWarning") ? "controller failed" : "";
+  // The message of FailedChecks is a list for programs (see core/src/last_change/codec.rs). Every
+  // entry except "nameServers" names a Talos controller.
+  const failedChecks = conditions.find(({ type }) => type === "FailedChecks")?.message.split(", ") ?? [];
+  const [controller, ...otherControllers] = failedChecks.filter((check) => check !== "nameServers");
+  if (controller && otherControllers.length === 0) return controller;
+  const hasControllerWarning = conditions.some(({ type }) => type === "ControllerWarning");
+  return controller || hasControllerWarning ? "controller failed" : "";
 }
 
-function Next({ machine, text, vitals: { latest } }: { machine: Machine; text: string; vitals: Vitals }): ReactNode {
+/** Tells the user what to do next, with a link to the machine's log if the machine responds. */
+function NextStep({ machine, text, vitals: { latest } }: { machine: Machine; text: string; vitals: Vitals }): ReactNode {
   const query = machine.causeLog ? `log=${machine.causeLog}&cause` : "log=kernel";
   return (
     <Note tone="inactive">
-      {text} {latest && <To href={`/machines/${machine.name}/logs?${query}`}>See what the machine logs</To>}
+      {text} {latest && <TextLink href={`/machines/${machine.name}/logs?${query}`}>See what the machine logs</TextLink>}
     </Note>
   );
 }

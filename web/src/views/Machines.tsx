@@ -1,55 +1,79 @@
+// The page that lists all machines. The search, the filters and the page number are kept in the
+// URL.
+
 import { Card, Group, NativeSelect, Pagination, Text, TextInput } from "@mantine/core";
 import { IconSearch } from "@tabler/icons-react";
 import type { ChangeEvent, JSX } from "react";
 import { useSearchParams } from "wouter";
-import type { Machine } from "../api/client";
+import { Situation, type Machine } from "../api/client";
 import { useLive } from "../api/live";
 import { List } from "../components/Details";
-import { Empty, Page, Status, To } from "../components/Page";
-import { count, items, nameOf, roleOf, words } from "../text";
+import { Empty, Page, Status, TextLink } from "../components/Page";
+import { formatCount, formatRole, humanize, nameOf, splitList } from "../text";
 
-const PAGE = 50;
+const PAGE_SIZE = 50;
 const STATES = [
   { value: "", label: "Any state" },
   { value: "ready", label: "Ready" },
   { value: "problem", label: "Not ready, or degraded" },
 ];
 
-function searchable(it: Machine): string {
+/** The props that bind an input to a parameter of the URL. */
+interface FilterProps {
+  value: string;
+  onChange: (event: ChangeEvent<HTMLInputElement | HTMLSelectElement>) => void;
+}
+
+/**
+ * Returns the lower-case text in which the search looks. It includes the displayed words for role
+ * and state, so that users can search for what they see.
+ */
+function searchTextOf(machine: Machine): string {
   return [
-    it.name,
-    it.hostname,
-    it.address,
-    it.cluster,
-    it.role,
-    roleOf(it.role),
-    it.talosVersion,
-    it.kubernetesVersion,
-    words(it.state?.word ?? ""),
-    words(it.state?.reason ?? ""),
+    machine.name,
+    machine.hostname,
+    machine.address,
+    machine.cluster,
+    machine.role,
+    formatRole(machine.role),
+    machine.talosVersion,
+    machine.kubernetesVersion,
+    humanize(machine.state?.word ?? ""),
+    humanize(machine.state?.reason ?? ""),
   ]
     .join(" ")
     .toLowerCase();
 }
 
-export function Machines(): JSX.Element {
-  const [{ machines, clusters, synced }, [query, setQuery]] = [useLive(), useSearchParams()];
-  const [cluster, state, terms] = [query.get("cluster"), query.get("state"), items(query.get("search")?.toLowerCase() ?? "")];
-  const set = (key: string, value: string): void => setQuery({ ...Object.fromEntries(query), page: "1", [key]: value }, { replace: true });
-  const filter = (key: string): { value: string; onChange: (event: ChangeEvent<HTMLInputElement | HTMLSelectElement>) => void } => ({
-    value: query.get(key) ?? "",
-    onChange: (event) => set(key, event.target.value),
+function filterMachines(machines: Machine[], query: URLSearchParams): Machine[] {
+  const cluster = query.get("cluster");
+  const state = query.get("state");
+  const wantsReady = state === "ready";
+  const terms = splitList(query.get("search")?.toLowerCase() ?? "");
+  return machines.filter((machine) => {
+    if (cluster && machine.cluster !== cluster) return false;
+    const isReady = machine.state?.situation === Situation.WORKING;
+    if (state && isReady !== wantsReady) return false;
+    return terms.every((term) => searchTextOf(machine).includes(term));
   });
-  const found = machines.filter(
-    (it) =>
-      (!cluster || it.cluster === cluster) &&
-      (!state || (state === "ready") === (it.state?.word === "Working")) &&
-      terms.every((term) => searchable(it).includes(term)),
-  );
-  const pages = Math.ceil(found.length / PAGE);
-  const page = Math.max(1, Math.min(Number(query.get("page")) || 1, pages));
+}
+
+export function Machines(): JSX.Element {
+  const { machines, clusters, synced } = useLive();
+  const [query, setQuery] = useSearchParams();
+  // Changing a filter returns to the first page.
+  const setParameter = (key: string, value: string): void =>
+    setQuery({ ...Object.fromEntries(query), page: "1", [key]: value }, { replace: true });
+  const filter = (key: string): FilterProps => ({
+    value: query.get(key) ?? "",
+    onChange: (event) => setParameter(key, event.target.value),
+  });
+  const found = filterMachines(machines, query);
+  const pages = Math.ceil(found.length / PAGE_SIZE);
+  const requestedPage = Number(query.get("page")) || 1;
+  const page = Math.max(1, Math.min(requestedPage, pages));
   return (
-    <Page title="Machines" kind="TalosMachine" about={count(machines.length, "machine") + (synced ? "" : " so far")}>
+    <Page title="Machines" kind="TalosMachine" about={formatCount(machines.length, "machine") + (synced ? "" : " so far")}>
       <Group gap="xs">
         <TextInput
           type="search"
@@ -61,27 +85,27 @@ export function Machines(): JSX.Element {
         />
         <NativeSelect
           aria-label="Cluster"
-          data={[{ value: "", label: "All clusters" }, ...clusters.map((it) => it.name)]}
+          data={[{ value: "", label: "All clusters" }, ...clusters.map((cluster) => cluster.name)]}
           {...filter("cluster")}
         />
         <NativeSelect aria-label="State" data={STATES} {...filter("state")} />
       </Group>
       {found.length === 0 ? (
         <Empty title={machines.length > 0 ? "No machine matches" : "No machines yet"}>
-          <To href="/add">Add a machine</To>
+          <TextLink href="/add">Add a machine</TextLink>
         </Empty>
       ) : (
         <Card p="xs">
           <List
-            rows={found.slice((page - 1) * PAGE, page * PAGE)}
+            rows={found.slice((page - 1) * PAGE_SIZE, page * PAGE_SIZE)}
             columns={[
-              ["Name", (it) => <To href={`/machines/${it.name}`}>{nameOf(it)}</To>],
-              ["State", (it) => <Status state={it.state} />],
-              ["Cluster", (it) => it.cluster],
-              ["Role", (it) => roleOf(it.role), "wide"],
-              ["Address", (it) => it.address, "wide"],
-              ["Talos", (it) => it.talosVersion, "wide"],
-              ["Kubernetes", (it) => it.kubernetesVersion, "wide"],
+              ["Name", (machine) => <TextLink href={`/machines/${machine.name}`}>{nameOf(machine)}</TextLink>],
+              ["State", (machine) => <Status state={machine.state} />],
+              ["Cluster", (machine) => machine.cluster],
+              ["Role", (machine) => formatRole(machine.role), "wide"],
+              ["Address", (machine) => machine.address, "wide"],
+              ["Talos", (machine) => machine.talosVersion, "wide"],
+              ["Kubernetes", (machine) => machine.kubernetesVersion, "wide"],
             ]}
           />
         </Card>
@@ -89,9 +113,9 @@ export function Machines(): JSX.Element {
       {pages > 1 && (
         <Group justify="space-between">
           <Text size="sm" c="dimmed">
-            {count(found.length, "result")}
+            {formatCount(found.length, "result")}
           </Text>
-          <Pagination total={pages} value={page} onChange={(it) => set("page", String(it))} withControls={false} />
+          <Pagination total={pages} value={page} onChange={(newPage) => setParameter("page", String(newPage))} withControls={false} />
         </Group>
       )}
     </Page>

@@ -1,34 +1,40 @@
+// The page of one TalosOperation: its stages, its timeline, and the buttons that pause, resume or
+// cancel it.
+
 import { Group, Stack, Text } from "@mantine/core";
 import type { JSX, ReactNode } from "react";
-import { api, Health, type Operation, type OperationMachine } from "../api/client";
+import { api, Health, Situation, type Operation, type OperationMachine } from "../api/client";
 import { useCall, useDetails, useNow } from "../api/hooks";
 import { useLive } from "../api/live";
-import { Action, Buttons, Guarded, useClose } from "../components/Action";
+import { Action, DialogButtons, GuardedButton, useCloseDialog } from "../components/Action";
 import { Confirm } from "../components/Confirm";
 import { Ago, Events, List } from "../components/Details";
-import { Badge, Failure, Loading, Page, Section, To, toneOf, type Tone } from "../components/Page";
-import { Done, isDelayed, isOpen, stepOf } from "../components/progress";
-import { Delete } from "../dialogs/Delete";
-import { duration, listed, requesterOf, titleOf, words } from "../text";
+import { Badge, Dimmed, Failure, LoadingOrFailure, Page, Section, TextLink, toneOf, type Tone } from "../components/Page";
+import { isDelayed, isOpen, OperationProgress, stateKeyOf, stepOf } from "../components/progress";
+import { DeleteMenu } from "../dialogs/Delete";
+import { formatDuration, formatList, humanize, requesterOf, titleOf } from "../text";
 
-const SHOWN_MAX = 200;
-const PATCH = ["patch talosoperations"];
+const TIMELINE_ROWS_MAX = 200;
+/** How many rows a shortened timeline keeps above the first machine in progress. */
+const TIMELINE_CONTEXT_ROWS = 20;
+const PATCH_OPERATIONS = ["patch talosoperations"];
 
 export function OperationPage({ name }: { name: string }): JSX.Element {
   const { operations, machines } = useLive();
-  const operation = operations.find((it) => it.name === name);
-  const { details, error } = useDetails("TalosOperation", name, operation?.state?.word);
+  const operation = operations.find((candidate) => candidate.name === name);
+  const { details, error } = useDetails("TalosOperation", name, operation && stateKeyOf(operation));
   const pausing = useCall();
   if (!operation)
     return (
       <Page title={name} kind="TalosOperation">
-        {error ? <Failure error={error} /> : <Loading />}
+        <LoadingOrFailure error={error} />
       </Page>
     );
   const { cluster, createTime, state, paused } = operation;
-  const stage = operation.stages.find((it) => it.phase === "InProgress");
+  const stage = operation.stages.find(({ phase }) => phase === "InProgress");
   const planned = details?.plannedMachines ?? [];
-  // A wait that needs a person also ends by itself once its cause is gone.
+  // A delayed operation can be paused even if it waits for manual action, because it would continue
+  // by itself as soon as the cause is gone.
   const mayContinue = state?.health === Health.WORKING || isDelayed(operation);
   const pause = (): void => pausing.run(() => api.operations.setOperationPaused({ name, paused: true }));
   return (
@@ -37,39 +43,38 @@ export function OperationPage({ name }: { name: string }): JSX.Element {
       state={state}
       about={
         <>
-          {name} · <To href={`/clusters/${cluster}`}>{cluster}</To> · created <Ago time={createTime} /> by {requesterOf(operation)}
+          {name} · <TextLink href={`/clusters/${cluster}`}>{cluster}</TextLink> · created <Ago time={createTime} /> by{" "}
+          {requesterOf(operation)}
         </>
       }
       actions={
         <>
-          <Continue operation={operation} planned={planned} />
+          <ContinueButton operation={operation} planned={planned} />
           {mayContinue && !paused && (
-            <Guarded
+            <GuardedButton
               label="Pause"
-              needs={PATCH}
+              needs={PATCH_OPERATIONS}
               unless={operation.kind === "etcdRestore" && "A restore cannot be paused."}
               busy={pausing.busy}
               onClick={pause}
             />
           )}
-          <Delete kind="TalosOperation" name={name} verb={isOpen(operation) ? "Cancel" : "Delete"} />
+          <DeleteMenu kind="TalosOperation" name={name} verb={isOpen(operation) ? "Cancel" : "Delete"} />
         </>
       }
     >
       <Failure error={pausing.error} />
       {operation.stages.length > 0 && <Stages operation={operation} />}
       {(operation.stages.length === 0 || stage) && (
-        <Section title={stage ? words(stage.title) : "Timeline"} side={!stage && <Done operation={operation} />}>
+        <Section title={stage ? humanize(stage.title) : "Timeline"} side={!stage && <OperationProgress operation={operation} />}>
           {operation.machines.length > 0 ? (
             <Timeline operation={operation} />
           ) : (
-            <Text size="sm" c="dimmed">
-              It has not begun with any machine.{planned.length > 0 && ` Planned: ${listed(planned)}.`}
-            </Text>
+            <Dimmed>It has not begun with any machine.{planned.length > 0 && ` Planned: ${formatList(planned)}.`}</Dimmed>
           )}
         </Section>
       )}
-      <Events details={details} said={state?.message} />
+      <Events details={details} alreadyShown={state?.message} />
     </Page>
   );
 }
@@ -77,13 +82,13 @@ export function OperationPage({ name }: { name: string }): JSX.Element {
 function Stages({ operation }: { operation: Operation }): JSX.Element {
   const { stages, startTime, endTime, state } = operation;
   const tones: Record<string, Tone> = { Completed: "good", InProgress: toneOf(state) };
-  const took = startTime && endTime ? `, in ${duration(Date.parse(endTime) - Date.parse(startTime))}` : "";
+  const took = startTime && endTime ? `, in ${formatDuration(Date.parse(endTime) - Date.parse(startTime))}` : "";
   return (
-    <Section title={`Stages${took}`} side={<Done operation={operation} />}>
+    <Section title={`Stages${took}`} side={<OperationProgress operation={operation} />}>
       <Group gap="xs">
-        {stages.map((it) => (
-          <Badge key={it.title} tone={tones[it.phase] ?? "inactive"}>
-            {words(it.title)}
+        {stages.map((stage) => (
+          <Badge key={stage.title} tone={tones[stage.phase] ?? "inactive"}>
+            {humanize(stage.title)}
           </Badge>
         ))}
       </Group>
@@ -91,81 +96,110 @@ function Stages({ operation }: { operation: Operation }): JSX.Element {
   );
 }
 
+/** A table with each machine's step, and a bar that shows when Ichor worked on the machine. */
 function Timeline({ operation }: { operation: Operation }): JSX.Element {
+  const { machines } = operation;
   const now = useNow();
-  const times = (it: OperationMachine): [number, number] => [Date.parse(it.startTime), it.endTime ? Date.parse(it.endTime) : now];
-  const all = operation.machines.filter((it) => it.startTime).flatMap(times);
-  const first = Math.min(...all);
-  const share = (milliseconds: number): string => `${(95 * milliseconds) / Math.max(1000, Math.max(...all) - first)}%`;
-  // A long rollout shows the part around the machines in progress.
-  const from = Math.max(
-    0,
-    Math.min(operation.machines.findIndex((it) => it.phase === "InProgress") - 20, operation.machines.length - SHOWN_MAX),
+  const startOf = (machine: OperationMachine): number => Date.parse(machine.startTime);
+  const endOf = (machine: OperationMachine): number => (machine.endTime ? Date.parse(machine.endTime) : now);
+  const elapsedOf = (machine: OperationMachine): number => endOf(machine) - startOf(machine);
+
+  const times = machines.filter((machine) => machine.startTime).flatMap((machine) => [startOf(machine), endOf(machine)]);
+  const axisStart = Math.min(...times);
+  const axisLength = Math.max(1000, Math.max(...times) - axisStart);
+  const toTrackWidth = (milliseconds: number): string => `${(95 * milliseconds) / axisLength}%`;
+  const renderBar = (machine: OperationMachine): JSX.Element => (
+    <div className={`track ${stepOf(machine, operation).tone}`}>
+      {machine.startTime && <div style={{ left: toTrackWidth(startOf(machine) - axisStart), width: toTrackWidth(elapsedOf(machine)) }} />}
+    </div>
   );
-  const bar = (it: OperationMachine): JSX.Element => {
-    const [start, end] = times(it);
-    return (
-      <div className={`track ${stepOf(it, operation)[0]}`}>
-        {it.startTime && <div style={{ left: share(start - first), width: share(end - start) }} />}
-      </div>
-    );
-  };
+
+  // If there are too many machines for the table, show the rows around the first machine in
+  // progress.
+  const firstInProgress = machines.findIndex((machine) => machine.phase === "InProgress");
+  const firstRow = Math.max(0, Math.min(firstInProgress - TIMELINE_CONTEXT_ROWS, machines.length - TIMELINE_ROWS_MAX));
   return (
     <List
-      rows={operation.machines.slice(from, from + SHOWN_MAX)}
+      rows={machines.slice(firstRow, firstRow + TIMELINE_ROWS_MAX)}
       columns={[
-        ["Machine", (it) => <To href={`/machines/${it.name}`}>{it.hostname || it.name}</To>],
-        [
-          "Step",
-          (it) => (
-            <>
-              <Badge tone={stepOf(it, operation)[0]}>{stepOf(it, operation)[1]}</Badge>
-              <Text size="xs" c="dimmed" maw="28rem">
-                {!(it.failed && operation.failureReason.includes(it.message)) && it.message}
-              </Text>
-            </>
-          ),
-        ],
-        ["Time", (it) => it.startTime && <span style={{ whiteSpace: "nowrap" }}>{duration(times(it)[1] - times(it)[0])}</span>],
-        ["When", bar, "wide"],
+        ["Machine", (machine) => <TextLink href={`/machines/${machine.name}`}>{machine.hostname || machine.name}</TextLink>],
+        ["Step", (machine) => <StepCell machine={machine} operation={operation} />],
+        ["Time", (machine) => machine.startTime && <span style={{ whiteSpace: "nowrap" }}>{formatDuration(elapsedOf(machine))}</span>],
+        ["When", renderBar, "wide"],
       ]}
     />
   );
 }
 
-/** The one button that lets an operation go on. */
-export function Continue({ operation, planned = [] }: { operation: Operation; planned?: string[] }): ReactNode {
+function StepCell({ machine, operation }: { machine: OperationMachine; operation: Operation }): JSX.Element {
+  const { tone, label } = stepOf(machine, operation);
+  // The top of the page already shows the operation's failure reason.
+  const repeatsFailure = machine.failed && operation.failureReason.includes(machine.message);
+  return (
+    <>
+      <Badge tone={tone}>{label}</Badge>
+      <Text size="xs" c="dimmed" maw="28rem">
+        {!repeatsFailure && machine.message}
+      </Text>
+    </>
+  );
+}
+
+/**
+ * The button that lets a waiting operation continue: "Confirm", "Resume" or "Start now". Renders
+ * nothing if none of them applies. `planned` names the machines of an operation that has not begun.
+ */
+export function ContinueButton({ operation, planned = [] }: { operation: Operation; planned?: string[] }): ReactNode {
   const { name, state, paused, failureReason, resumeWarning } = operation;
-  // The main button never starts a wipe that has failed or expired.
+  // Resuming a wipe that has failed or expired destroys data, so that must not be the primary
+  // button.
   const look = failureReason && resumeWarning ? "danger" : "primary";
-  const ask = (label: string, title: string, verb: string, request: { now?: boolean; confirmFindings?: boolean }): JSX.Element => (
-    <Action label={label} title={title} needs={PATCH} look={look}>
+  const reviewedAction = (
+    label: string,
+    title: string,
+    verb: string,
+    request: { now?: boolean; confirmFindings?: boolean },
+  ): JSX.Element => (
+    <Action label={label} title={title} needs={PATCH_OPERATIONS} look={look}>
       <Confirm verb={verb} danger call={(confirmation) => api.operations.setOperationPaused({ name, ...request, confirmation })} />
     </Action>
   );
-  const resume = ask("Resume", "Resume the operation", "Run the step again", {});
-  if (state?.word === "Unconfirmed")
+  const retryStep = reviewedAction("Resume", "Resume the operation", "Run the step again", {});
+  if (state?.situation === Situation.UNCONFIRMED)
     return (
       <>
-        {failureReason && resume}
-        {ask("Confirm", "Confirm the failed preflight checks", "Go on anyway", { confirmFindings: true })}
+        {failureReason && retryStep}
+        {reviewedAction("Confirm", "Confirm the failed preflight checks", "Go on anyway", { confirmFindings: true })}
       </>
     );
   if (!isOpen(operation)) return null;
-  if (failureReason) return resume;
+  if (failureReason) return retryStep;
   if (paused)
     return (
-      <Action label="Resume" title="Resume the operation" needs={PATCH} look="primary">
-        <Resume operation={operation} planned={planned} />
+      <Action label="Resume" title="Resume the operation" needs={PATCH_OPERATIONS} look="primary">
+        <ResumeForm operation={operation} planned={planned} />
       </Action>
     );
-  return state?.word === "Scheduled" && ask("Start now", `Start now: ${titleOf(operation, [])}`, "Start now", { now: true });
+  if (state?.situation === Situation.SCHEDULED)
+    return reviewedAction("Start now", `Start now: ${titleOf(operation, [])}`, "Start now", { now: true });
+  return null;
 }
 
-function Resume({ operation, planned }: { operation: Operation; planned: string[] }): JSX.Element {
-  const [{ busy, error, run }, close, { machines }] = [useCall(), useClose(), useLive()];
-  const left = operation.machines.filter((it) => ["Pending", "InProgress"].includes(it.phase)).map((it) => it.hostname || it.name);
-  const what = left.length > 0 ? `continues with ${listed(left)}` : planned.length > 0 ? `starts with ${listed(planned)}` : "continues";
+/** Says with which machines a paused operation goes on, such as `continues with worker-2`. */
+function describeResume(operation: Operation, planned: string[]): string {
+  const remaining = operation.machines
+    .filter((machine) => ["Pending", "InProgress"].includes(machine.phase))
+    .map((machine) => machine.hostname || machine.name);
+  if (remaining.length > 0) return `continues with ${formatList(remaining)}`;
+  if (planned.length > 0) return `starts with ${formatList(planned)}`;
+  return "continues";
+}
+
+function ResumeForm({ operation, planned }: { operation: Operation; planned: string[] }): JSX.Element {
+  const { busy, error, run } = useCall();
+  const close = useCloseDialog();
+  const { machines } = useLive();
+  const outlook = describeResume(operation, planned);
   return (
     <form
       onSubmit={(event) => {
@@ -175,10 +209,10 @@ function Resume({ operation, planned }: { operation: Operation; planned: string[
     >
       <Stack>
         <Text size="sm">
-          {titleOf(operation, machines)} in cluster {operation.cluster} {what}. {operation.resumeWarning}
+          {titleOf(operation, machines)} in cluster {operation.cluster} {outlook}. {operation.resumeWarning}
         </Text>
         <Failure error={error} />
-        <Buttons label="Resume" busy={busy} danger />
+        <DialogButtons label="Resume" busy={busy} danger />
       </Stack>
     </form>
   );

@@ -1,17 +1,20 @@
+// The page that lists TalosOperations: the unfinished ones first, and each group newest first.
+
 import { Card } from "@mantine/core";
 import type { JSX } from "react";
 import { useSearchParams } from "wouter";
 import { useLive } from "../api/live";
 import { Ago, List } from "../components/Details";
-import { Empty, Page, Status, To } from "../components/Page";
-import { Done, isOpen, newestFirst } from "../components/progress";
+import { Empty, Page, Status, TextLink } from "../components/Page";
+import { isOpen, newestFirst, OperationProgress } from "../components/progress";
 import { requesterOf, titleOf } from "../text";
 
 export function Operations(): JSX.Element {
   const { operations, machines } = useLive();
   const [query] = useSearchParams();
   const cluster = query.get("cluster");
-  const shown = newestFirst(operations.filter((it) => !cluster || it.cluster === cluster));
+  const matching = operations.filter((operation) => !cluster || operation.cluster === cluster);
+  const shown = newestFirst(matching).toSorted((left, right) => Number(isOpen(right)) - Number(isOpen(left)));
   return (
     <Page
       title={cluster ? `Operations of ${cluster}` : "Operations"}
@@ -23,14 +26,14 @@ export function Operations(): JSX.Element {
       ) : (
         <Card p="xs">
           <List
-            rows={shown.toSorted((a, b) => Number(isOpen(b)) - Number(isOpen(a)))}
+            rows={shown}
             columns={[
-              ["Operation", (it) => <To href={`/operations/${it.name}`}>{titleOf(it, machines)}</To>],
-              ["State", (it) => <Status state={it.state} />],
-              ["Cluster", (it) => it.cluster],
-              ["Progress", (it) => isOpen(it) && <Done operation={it} />, "wide"],
+              ["Operation", (operation) => <TextLink href={`/operations/${operation.name}`}>{titleOf(operation, machines)}</TextLink>],
+              ["State", (operation) => <Status state={operation.state} />],
+              ["Cluster", (operation) => operation.cluster],
+              ["Progress", (operation) => isOpen(operation) && <OperationProgress operation={operation} />, "wide"],
               ["By", requesterOf, "wide"],
-              ["Created", (it) => <Ago time={it.createTime} />, "wide"],
+              ["Created", (operation) => <Ago time={operation.createTime} />, "wide"],
             ]}
           />
         </Card>

@@ -1,31 +1,38 @@
+// The home page, and the overview that shows the tasks and machines of all clusters.
+
 import { Code } from "@mantine/core";
 import type { JSX } from "react";
 import { useLive } from "../api/live";
-import { Empty, Page, Status, To } from "../components/Page";
-import { count } from "../text";
+import { Empty, Page, Status, TextLink } from "../components/Page";
+import { formatCount } from "../text";
 import { ClusterPage } from "./Cluster";
 import { MachinesCard } from "./cluster/MachinesCard";
-import { Calm, Tasks } from "./Tasks";
+import { NoTasksNote, Tasks } from "./Tasks";
 
-/** The first page: the only cluster, or else the overview. */
+/** Shows the cluster's page if there is exactly one cluster, and otherwise the overview. */
 export function Home(): JSX.Element {
-  const [only, other] = useLive().clusters;
-  return only && !other ? <ClusterPage key={only.name} name={only.name} /> : <Overview />;
+  const { clusters } = useLive();
+  const onlyCluster = clusters.length === 1 ? clusters[0] : undefined;
+  return onlyCluster ? <ClusterPage key={onlyCluster.name} name={onlyCluster.name} /> : <Overview />;
 }
 
 export function Overview(): JSX.Element {
   const { clusters, machines, synced, session } = useLive();
-  const members = machines.filter((it) => it.approval === "Approved");
+  const members = machines.filter((machine) => machine.approval === "Approved");
   return (
-    <Page title="Overview" kind="TalosCluster" about={`${count(clusters.length, "cluster")}, ${count(members.length, "approved machine")}`}>
+    <Page
+      title="Overview"
+      kind="TalosCluster"
+      about={`${formatCount(clusters.length, "cluster")}, ${formatCount(members.length, "approved machine")}`}
+    >
       <Tasks />
       <div className="cards">
-        {clusters.map((it) => (
+        {clusters.map((cluster) => (
           <MachinesCard
-            key={it.name}
-            cluster={it}
-            title={<To href={`/clusters/${it.name}`}>{it.name}</To>}
-            side={<Status state={it.state} />}
+            key={cluster.name}
+            cluster={cluster}
+            title={<TextLink href={`/clusters/${cluster.name}`}>{cluster.name}</TextLink>}
+            side={<Status state={cluster.state} />}
           />
         ))}
       </div>
@@ -34,7 +41,7 @@ export function Overview(): JSX.Element {
           Bring one with <Code>ichor adopt</Code>, or make one with <Code>ichor cluster create</Code>.
         </Empty>
       )}
-      {clusters.length > 0 && <Calm />}
+      {clusters.length > 0 && <NoTasksNote />}
     </Page>
   );
 }

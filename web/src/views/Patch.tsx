@@ -1,3 +1,5 @@
+// The page on which a user creates or edits a TalosConfigPatch.
+
 import { Card, Group, Input, NativeSelect, Skeleton, Stack, TextInput } from "@mantine/core";
 import { lazy, Suspense, useState, type JSX } from "react";
 import { useLocation } from "wouter";
@@ -8,29 +10,29 @@ import { Action } from "../components/Action";
 import { Confirm } from "../components/Confirm";
 import { Events } from "../components/Details";
 import { ROLES, useForm } from "../components/form";
-import { Failure, Loading, Note, Page, Status } from "../components/Page";
-import { Delete } from "../dialogs/Delete";
-import { items, targetOf } from "../text";
+import { Failure, LoadingOrFailure, Note, Page, Status } from "../components/Page";
+import { DeleteMenu } from "../dialogs/Delete";
+import { splitList, targetOf } from "../text";
 
 const YamlEditor = lazy(() => import("../components/YamlEditor"));
 
 const EXAMPLE = 'machine:\n  sysctls:\n    vm.max_map_count: "262144"';
 
+/** Shows the patch with this name, or the form for a new patch if there is no name. */
 export function PatchPage({ name }: { name?: string }): JSX.Element {
-  return name ? (
-    <Stored name={name} />
-  ) : (
+  if (name) return <StoredPatch name={name} />;
+  return (
     <Page title="New patch" about="You see what it changes before it is saved.">
       <Editor />
     </Page>
   );
 }
 
-function Stored({ name }: { name: string }): JSX.Element {
+function StoredPatch({ name }: { name: string }): JSX.Element {
   const { patches, machines, overview } = useLive();
-  const patch = patches.find((it) => it.name === name);
+  const patch = patches.find((candidate) => candidate.name === name);
   const { details, error } = useDetails("TalosConfigPatch", name, patch);
-  // The note above the page has the cause.
+  // The banner of a failed change already shows the cause, so this page then shows only a badge.
   const hasFailed = overview?.items.some((item) => item.ofFailedChange && item.kind === "TalosConfigPatch" && item.name === name);
   return (
     <Page
@@ -39,18 +41,11 @@ function Stored({ name }: { name: string }): JSX.Element {
       state={hasFailed ? undefined : patch?.state}
       badge={hasFailed && <Status state={patch?.state} />}
       about={patch && `For ${targetOf(patch, machines)} of ${patch.cluster}`}
-      actions={patch && <Delete kind="TalosConfigPatch" name={name} />}
+      actions={patch && <DeleteMenu kind="TalosConfigPatch" name={name} />}
     >
       {details && !patch && <Failure error={error} />}
-      {patch?.secret ? (
-        <Note tone="inactive">Its text is in Secret {patch.secret}, which the web UI does not show.</Note>
-      ) : details ? (
-        <Editor details={details} />
-      ) : error ? (
-        <Failure error={error} />
-      ) : (
-        <Loading />
-      )}
+      {patch?.secret && <Note tone="inactive">Its text is in Secret {patch.secret}, which the web UI does not show.</Note>}
+      {!patch?.secret && (details ? <Editor details={details} /> : <LoadingOrFailure error={error} />)}
       <Events details={details} />
     </Page>
   );
@@ -58,9 +53,12 @@ function Stored({ name }: { name: string }): JSX.Element {
 
 function Editor({ details }: { details?: GetObjectResponse }): JSX.Element {
   const patch = details?.patch;
-  const [{ clusters }, [, navigate]] = [useLive(), useLocation()];
-  // The version that the form began with, whatever is stored later.
+  const { clusters } = useLive();
+  const [, navigate] = useLocation();
+  // Keep the digest that the patch had when the form opened. Saving with it lets the server detect
+  // that someone else has edited the patch in the meantime.
   const [base] = useState(details?.digest ?? "");
+  const draftName = `patch ${patch?.name} ${base}`;
   const form = useForm(
     {
       name: patch?.name ?? "",
@@ -70,9 +68,9 @@ function Editor({ details }: { details?: GetObjectResponse }): JSX.Element {
       priority: String(patch?.priority ?? 0),
       text: details?.text ?? "",
     },
-    `patch ${patch?.name} ${base}`,
+    draftName,
   );
-  const request = { ...form.values, machines: items(form.values.machines), priority: Math.trunc(Number(form.values.priority)), base };
+  const request = { ...form.values, machines: splitList(form.values.machines), priority: Math.trunc(Number(form.values.priority)), base };
   return (
     <Card>
       <Stack>
@@ -83,7 +81,7 @@ function Editor({ details }: { details?: GetObjectResponse }): JSX.Element {
           {!patch && (
             <>
               <TextInput label="Name" required {...form.text("name")} />
-              <NativeSelect label="Cluster" data={clusters.map((it) => it.name)} {...form.text("cluster")} />
+              <NativeSelect label="Cluster" data={clusters.map((cluster) => cluster.name)} {...form.text("cluster")} />
               <NativeSelect label="Role" data={[{ value: "", label: "Any" }, ...ROLES]} {...form.text("role")} />
               <TextInput label="Machines" placeholder="All" {...form.text("machines")} />
             </>

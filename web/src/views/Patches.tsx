@@ -1,28 +1,31 @@
+// The page that lists TalosConfigPatches, and the clusters in which a change waits for acceptance.
+
 import { Card } from "@mantine/core";
 import type { JSX } from "react";
 import { useLocation } from "wouter";
 import { useLive } from "../api/live";
-import { Action, Guarded } from "../components/Action";
+import { Action, GuardedButton } from "../components/Action";
 import { List } from "../components/Details";
-import { Empty, Page, Row, Section, Status, To } from "../components/Page";
-import { acceptanceOf } from "../dialogs/machines";
+import { Empty, Page, Row, Section, Status, TextLink } from "../components/Page";
+import { acceptAction } from "../dialogs/machines";
 import { nameOf, targetOf } from "../text";
 
+/** The maximum number of machines that a waiting change names. */
+const NAMED_MACHINES_MAX = 20;
+
 export function Patches(): JSX.Element {
-  const [{ patches, machines, clusters }, [, navigate]] = [useLive(), useLocation()];
-  const waiting = [
-    ...Map.groupBy(
-      machines.filter((it) => it.awaitsReview),
-      (it) => it.cluster,
-    ),
-  ];
+  const { patches, machines, clusters } = useLive();
+  const [, navigate] = useLocation();
+  const awaitingReview = machines.filter((machine) => machine.awaitsReview);
+  const waitingByCluster = [...Map.groupBy(awaitingReview, (machine) => machine.cluster)];
+  const sortedPatches = patches.toSorted((left, right) => left.cluster.localeCompare(right.cluster) || left.priority - right.priority);
   return (
     <Page
       title="Patches"
       kind="TalosConfigPatch"
       about="Changes of the machine configuration, applied from the lowest priority to the highest."
       actions={
-        <Guarded
+        <GuardedButton
           label="New patch"
           needs={["update talosconfigpatches"]}
           unless={clusters.length === 0 && "There is no cluster yet."}
@@ -31,17 +34,17 @@ export function Patches(): JSX.Element {
         />
       }
     >
-      {waiting.length > 0 && (
+      {waitingByCluster.length > 0 && (
         <Section title="Waiting for acceptance">
           <div className="rows">
-            {waiting.map(([cluster, all]) => (
+            {waitingByCluster.map(([cluster, waitingMachines]) => (
               <Row
                 key={cluster}
                 tone="waiting"
                 title={`A change could cut off machines of ${cluster}`}
-                about={all.slice(0, 20).map(nameOf).join(", ")}
+                about={waitingMachines.slice(0, NAMED_MACHINES_MAX).map(nameOf).join(", ")}
               >
-                <Action {...acceptanceOf(cluster)} look="primary" />
+                <Action {...acceptAction(cluster)} look="primary" />
               </Row>
             ))}
           </div>
@@ -52,14 +55,14 @@ export function Patches(): JSX.Element {
       ) : (
         <Card p="xs">
           <List
-            rows={patches.toSorted((a, b) => a.cluster.localeCompare(b.cluster) || a.priority - b.priority)}
+            rows={sortedPatches}
             columns={[
-              ["Name", (it) => <To href={`/patches/${it.name}`}>{it.name}</To>],
-              ["State", (it) => <Status state={it.state} />],
-              ["Cluster", (it) => it.cluster],
-              ["Target", (it) => targetOf(it, machines), "wide"],
-              ["Priority", (it) => it.priority, "wide"],
-              ["Applied", (it) => `${it.configuredMachines} of ${it.machines}`, "wide"],
+              ["Name", (patch) => <TextLink href={`/patches/${patch.name}`}>{patch.name}</TextLink>],
+              ["State", (patch) => <Status state={patch.state} />],
+              ["Cluster", (patch) => patch.cluster],
+              ["Target", (patch) => targetOf(patch, machines), "wide"],
+              ["Priority", (patch) => patch.priority, "wide"],
+              ["Applied", (patch) => `${patch.configuredMachines} of ${patch.machines}`, "wide"],
             ]}
           />
         </Card>

@@ -1,24 +1,27 @@
+// The "Waiting for you" section. It turns the urgent items of the server's overview into tasks,
+// each with a title, an explanation and, where possible, a button.
+
 import { Button } from "@mantine/core";
 import { Fragment, type JSX, type ReactNode } from "react";
 import { Link } from "wouter";
-import { Health, type Cluster, type Item, type Step } from "../api/client";
+import { Health, type Cluster, type Item, type Operation, type Step } from "../api/client";
 import { useLive, type Live } from "../api/live";
 import { Action } from "../components/Action";
 import { Note, Row, Section, toneOf } from "../components/Page";
 import { isDelayed } from "../components/progress";
-import { backupOf } from "../dialogs/backup";
-import { acceptanceOf, tryAgainOf } from "../dialogs/machines";
-import { defragmentOf, rebootOf, upgradeOf } from "../dialogs/operations";
-import { saveVersionsOf } from "../dialogs/versions";
-import { count, listed, requesterOf, sentence, titleOf, words } from "../text";
+import { backupAction } from "../dialogs/backup";
+import { acceptAction, tryAgainAction } from "../dialogs/machines";
+import { defragmentAction, rebootAction, upgradeAction } from "../dialogs/operations";
+import { saveVersionsAction } from "../dialogs/versions";
+import { asSentence, formatCount, formatList, humanize, requesterOf, titleOf } from "../text";
 
-/** Items that one button serves. There is at least one. */
+/** One row of the section: one or more items of the overview that a single button resolves. */
 type Task = [Item, ...Item[]];
 
-/** Faults come first, then what is not known, and then what waits. */
-const URGENT = [Health.FAILED, Health.NOT_KNOWN, Health.WAITING];
-/** Among those that wait, these do harm if nobody acts. The worst is first. */
-const HARMFUL = [
+/** The health values that make an item a task, in the order in which tasks are listed. */
+const URGENT_HEALTH = [Health.FAILED, Health.NOT_KNOWN, Health.WAITING];
+/** Reasons that lead to harm if nobody acts, worst first. They sort tasks of equal health. */
+const HARMFUL_REASONS = [
   "CertificateAuthorityExpires",
   "VolumeFailed",
   "DiskPressure",
@@ -31,13 +34,21 @@ const HARMFUL = [
   "Unconfirmed",
   "Orphans",
 ];
-/** Items with these reasons share a row, whatever their cluster. */
-const SHARED = ["NoBackup", "Orphans", "AwaitsApproval"];
+/** All items with one of these reasons are merged into one task, even across clusters. */
+const MERGED_REASONS = ["NoBackup", "Orphans", "AwaitsApproval"];
 
-/** The cause of these states of a cluster is in its machines. */
-const OF_MACHINES = ["QuorumLost", "MachinesPaused", "NoPodNetwork", "BootstrapLost", "ControllerWarning", "DiskPressure", "VolumeFailed"];
+/** Problems of a cluster whose cause lies in its machines. Their tasks link to the machine list. */
+const MACHINE_REASONS = [
+  "QuorumLost",
+  "MachinesPaused",
+  "NoPodNetwork",
+  "BootstrapLost",
+  "ControllerWarning",
+  "DiskPressure",
+  "VolumeFailed",
+];
 
-/** Titles that say more than their reasons. */
+/** Task titles by reason. For any other reason, the title is the reason itself in words. */
 const TITLES: Record<string, string> = {
   AwaitingAcceptance: "A change needs your acceptance",
   ControllerWarning: "Talos may be unable to use a setting",
@@ -50,183 +61,245 @@ const TITLES: Record<string, string> = {
   VolumeFailed: "A volume does not work",
 };
 
-/** The labels of the buttons for upgrades, by their kinds. */
-const UPGRADES: Record<string, string> = {
+/** The button label for each kind of upgrade. */
+const UPGRADE_LABELS: Record<string, string> = {
   applyManifests: "Update manifests",
   ciliumUpgrade: "Upgrade Cilium",
   kubernetesUpgrade: "Upgrade Kubernetes",
   talosUpgrade: "Upgrade Talos",
 };
 
+/** What the row of a task shows. */
+interface Advice {
+  title: string;
+  about: string;
+  /** Absent if the task can only be resolved with a CLI command or by editing an object. */
+  button?: JSX.Element;
+}
+
+/** Lists the tasks of one cluster, or of all clusters if `cluster` is not set. */
+export function Tasks({ cluster }: { cluster?: string }): ReactNode {
+  const live = useLive();
+  const tasks = tasksOf(live, cluster);
+  if (tasks.length === 0) return null;
+  return (
+    <Section title="Waiting for you">
+      <div className="rows">
+        {tasks.map((task) => {
+          const [firstItem] = task;
+          const { title, about, button } = adviceFor(task, live);
+          const clusterNames = cluster ? [] : task.map((item) => item.cluster).filter(Boolean);
+          return (
+            <Row
+              key={rowKeyOf(firstItem, about)}
+              tone={toneOf(firstItem.state)}
+              title={clusterNames.length > 0 ? `${formatList(clusterNames, 5)} · ${title}` : title}
+              about={about}
+            >
+              {button}
+            </Row>
+          );
+        })}
+      </div>
+    </Section>
+  );
+}
+
+/**
+ * Says that there are no tasks. The note appears only while the controller is running, because
+ * otherwise the state of the objects may be stale.
+ */
+export function NoTasksNote(): ReactNode {
+  const live = useLive();
+  const isControllerRunning = live.overview?.controller?.health === Health.GOOD;
+  return countTasks(live) === 0 && isControllerRunning && <Note tone="good">Nothing waits for you.</Note>;
+}
+
+/** Counts the tasks and the failed changes of all clusters. */
+export function countTasks(live: Live): number {
+  return tasksOf(live).length + (live.overview?.failedChanges.length ?? 0);
+}
+
+/**
+ * Returns the tasks, most urgent first. With `cluster`, omits the tasks of other known clusters.
+ */
+function tasksOf({ overview, clusters }: Live, cluster?: string): Task[] {
+  const hasKnownCluster = (item: Item): boolean => clusters.some(({ name }) => name === item.cluster);
+  const isInScope = (item: Item): boolean => !cluster || item.cluster === cluster || !hasKnownCluster(item);
+  const sortedItems = (overview?.items ?? [])
+    .filter((item) => isTask(item) && isInScope(item))
+    .toSorted((left, right) => rankOf(left) - rankOf(right));
+  // An item that is not merged is its own key, so it forms a group of one.
+  const groups = Map.groupBy(sortedItems, (item) => (isMerged(item) ? reasonOf(item) : item));
+  return [...groups.values()].filter((group): group is Task => group.length > 0);
+}
+
+function isTask(item: Item): boolean {
+  // The controller's state and failed changes have their own notes at the top of every page.
+  const hasOwnNote = item.kind === "Controller" || item.ofFailedChange;
+  return !hasOwnNote && URGENT_HEALTH.some((health) => health === item.state?.health);
+}
+
+function isMerged(item: Item): boolean {
+  return MERGED_REASONS.includes(reasonOf(item));
+}
+
 function reasonOf(item: Item): string {
   return item.state?.reason ?? "";
 }
 
-function rank(item: Item): number {
-  const harm = HARMFUL.indexOf(reasonOf(item));
-  return URGENT.indexOf(item.state?.health ?? Health.UNSPECIFIED) * 100 + (harm < 0 ? HARMFUL.length : harm);
+/** Returns the sort key of an item: first by health, then by harm. Lower is more urgent. */
+function rankOf(item: Item): number {
+  const healthRank = URGENT_HEALTH.indexOf(item.state?.health ?? Health.UNSPECIFIED);
+  const harmIndex = HARMFUL_REASONS.indexOf(reasonOf(item));
+  const harmRank = harmIndex < 0 ? HARMFUL_REASONS.length : harmIndex;
+  return healthRank * 100 + harmRank;
 }
 
-/** Returns what needs a person, the most harmful first. The controller and a failed change have their own notes on every page. */
-function tasks({ overview, clusters }: Live, cluster?: string): Task[] {
-  const isUrgent = (it: Item): boolean =>
-    it.kind !== "Controller" && !it.ofFailedChange && URGENT.some((health) => health === it.state?.health);
-  const isHere = (it: Item): boolean => !cluster || it.cluster === cluster || clusters.every(({ name }) => name !== it.cluster);
-  const items = (overview?.items ?? []).filter((it) => isUrgent(it) && isHere(it)).toSorted((a, b) => rank(a) - rank(b));
-  const groups = Map.groupBy(items, (it) => (SHARED.includes(reasonOf(it)) ? reasonOf(it) : it));
-  return [...groups.values()].flatMap(([first, ...others]): Task[] => (first ? [[first, ...others]] : []));
+/**
+ * Returns the React key of a task's row. A new key would close the row's open dialog, so the
+ * changing text `about` is part of the key only for a cluster's tasks that have no dialog.
+ */
+function rowKeyOf(item: Item, about: string): string {
+  if (isMerged(item)) return reasonOf(item);
+  const isKeyedByText = item.kind === "TalosCluster" && item.steps.every((step) => !step.dialog);
+  return [item.kind, item.name, item.cluster, reasonOf(item), isKeyedByText && about].join();
 }
 
-export function countTasks(live: Live): number {
-  return tasks(live).length + (live.overview?.failedChanges.length ?? 0);
-}
-
-/** The words for a task, and its button. */
-interface Advice {
-  title: string;
-  about: string;
-  /** Absent if only a command or an edit helps. */
-  button?: JSX.Element;
-}
-
-/** Says so if it is known that nothing needs a person. */
-export function Calm(): ReactNode {
-  const live = useLive();
-  return countTasks(live) === 0 && live.overview?.controller?.health === Health.GOOD && <Note tone="good">Nothing waits for you.</Note>;
-}
-
-export function Tasks({ cluster }: { cluster?: string }): ReactNode {
-  const live = useLive();
-  const all = tasks(live, cluster);
-  return (
-    all.length > 0 && (
-      <Section title="Waiting for you">
-        <div className="rows">
-          {all.map((task) => {
-            const [first] = task;
-            const { title, about, button } = advise(task, live);
-            const clusters = cluster ? [] : task.map((it) => it.cluster).filter(Boolean);
-            return (
-              <Row
-                key={
-                  SHARED.includes(reasonOf(first))
-                    ? reasonOf(first)
-                    : [
-                        first.kind,
-                        first.name,
-                        first.cluster,
-                        reasonOf(first),
-                        first.kind === "TalosCluster" && first.steps.every((step) => !step.dialog) && about,
-                      ].join()
-                }
-                tone={toneOf(first.state)}
-                title={clusters.length > 0 ? `${listed(clusters, 5)} · ${title}` : title}
-                about={about}
-              >
-                {button}
-              </Row>
-            );
-          })}
-        </div>
-      </Section>
-    )
-  );
-}
-
-function open(href: string, label: string, title: string): JSX.Element {
-  return (
-    <Button component={Link} href={href} variant="default" aria-label={`${label}: ${title}`}>
-      {label}
-    </Button>
-  );
-}
-
-function advise(task: Task, live: Live): Advice {
+function adviceFor(task: Task, live: Live): Advice {
   const [item] = task;
   const { kind, name, subject } = item;
-  const state = words(reasonOf(item)).replace(/^.(?![A-Z])/, (it) => it.toLowerCase());
-  const linked = (href: string, title: string, about = explain(item), label = "Open"): Advice => ({
-    title,
-    about,
-    button: open(href, label, title),
-  });
-  if (kind === "Webhook") return { title: `${subject} is unreachable`, about: explain(item) };
-  const operation = live.operations.find((it) => kind === "TalosOperation" && it.name === name);
+  if (kind === "Webhook") return { title: `${subject} is unreachable`, about: explanationOf(item) };
+
+  const operation = kind === "TalosOperation" && live.operations.find((candidate) => candidate.name === name);
   if (operation) {
-    const about = isDelayed(operation)
-      ? [sentence(item.state?.cause ?? ""), ...item.steps.map(wordsOf)].join(" ")
-      : sentence(operation.state?.cause || `Requested by ${requesterOf(operation)}`);
-    return linked(`/operations/${name}`, `${titleOf(operation, live.machines)}: ${state}`, about);
+    const title = `${titleOf(operation, live.machines)}: ${reasonInWords(item)}`;
+    return withLink(`/operations/${name}`, { title, about: explainOperation(item, operation) });
   }
-  const reclaim = live.reclaims.find((it) => kind === "MachineReclaim" && it.name === name);
-  if (reclaim)
-    return linked(
-      `/add/${name}`,
-      `Reclaim of ${reclaim.address}`,
-      sentence(item.state?.message || "It waits for your consent to the wipe"),
-    );
+
+  const reclaim = kind === "MachineReclaim" && live.reclaims.find((candidate) => candidate.name === name);
+  if (reclaim) {
+    const about = asSentence(item.state?.message || "It waits for your consent to the wipe");
+    return withLink(`/add/${name}`, { title: `Reclaim of ${reclaim.address}`, about });
+  }
+
   if (reasonOf(item) === "AwaitsApproval") {
-    const title = `${count(
-      task.reduce((sum, it) => sum + it.count, 0),
-      "machine",
-    )} to approve`;
-    return linked("/add", title, "Compare the fingerprint on the console, and choose a role.", "Approve");
+    const machineCount = task.reduce((sum, merged) => sum + merged.count, 0);
+    const title = `${formatCount(machineCount, "machine")} to approve`;
+    return withLink("/add", { title, about: "Compare the fingerprint on the console, and choose a role." }, "Approve");
   }
+
   if (reasonOf(item) === "Orphans") {
-    const addresses = live.clusters.filter((own) => task.some((one) => one.cluster === own.name)).flatMap((own) => own.orphanAddresses);
-    return linked("/add", "Orphans", `Nodes run without a TalosMachine: ${listed(addresses, 5)}.`);
+    const clusterNames = task.map(({ cluster }) => cluster);
+    const addresses = live.clusters.filter((cluster) => clusterNames.includes(cluster.name)).flatMap((cluster) => cluster.orphanAddresses);
+    return withLink("/add", { title: "Orphans", about: `Nodes run without a TalosMachine: ${formatList(addresses, 5)}.` });
   }
-  const isOfCluster = kind === "TalosCluster" && Boolean(name);
-  const what = TITLES[reasonOf(item)] ?? words(state);
-  const need = kind === "TalosMachine" ? item.state?.progressText : state;
-  const title = isOfCluster ? what : `${subject}: ${TITLES[reasonOf(item)]?.toLowerCase() ?? need}`;
-  const cluster = live.clusters.find((own) => own.name === item.cluster);
-  const dialogs = item.steps.filter((step) => step.dialog);
-  if (cluster && dialogs.length > 0) {
-    const buttons = dialogs.map((step) => <Fragment key={step.text}>{buttonOf(step, task, cluster)}</Fragment>);
-    return { title, about: explain(item), button: <>{buttons}</> };
+
+  return defaultAdviceFor(task, live);
+}
+
+/**
+ * Returns the advice for a task without special wording. The task gets a button for each step that
+ * has a dialog, or else a link to the page with the details.
+ */
+function defaultAdviceFor(task: Task, live: Live): Advice {
+  const [item] = task;
+  const advice = { title: defaultTitleOf(item), about: explanationOf(item) };
+  const cluster = live.clusters.find(({ name }) => name === item.cluster);
+  const dialogSteps = item.steps.filter((step) => step.dialog);
+  if (cluster && dialogSteps.length > 0) {
+    const buttons = dialogSteps.map((step) => <Fragment key={step.text}>{buttonOf(step, task, cluster)}</Fragment>);
+    return { ...advice, button: <>{buttons}</> };
   }
+  if (!isAboutOneCluster(item)) return withLink(pageOf(item), advice);
+  if (MACHINE_REASONS.includes(reasonOf(item))) return withLink(pageOf(item), advice, "Show machines");
+  return advice;
+}
+
+function isAboutOneCluster(item: Item): boolean {
+  return item.kind === "TalosCluster" && Boolean(item.name);
+}
+
+function defaultTitleOf(item: Item): string {
+  const customTitle = TITLES[reasonOf(item)];
+  if (isAboutOneCluster(item)) return customTitle ?? humanize(reasonInWords(item));
+  const problem = item.kind === "TalosMachine" ? item.state?.progressText : reasonInWords(item);
+  return `${item.subject}: ${customTitle?.toLowerCase() ?? problem}`;
+}
+
+/**
+ * Returns an item's reason as words that begin in lower case, unless they begin with an acronym.
+ */
+function reasonInWords(item: Item): string {
+  return humanize(reasonOf(item)).replace(/^.(?![A-Z])/, (initial) => initial.toLowerCase());
+}
+
+/** Returns the path of the page that has the details of an item. */
+function pageOf({ kind, name, cluster }: Item): string {
   const pages: Record<string, string> = {
-    TalosCluster: `/machines?cluster=${encodeURIComponent(item.cluster)}`,
-    TalosMachine: name ? `/machines/${name}` : `/machines?state=problem&cluster=${encodeURIComponent(item.cluster)}`,
+    TalosCluster: `/machines?cluster=${encodeURIComponent(cluster)}`,
+    TalosMachine: name ? `/machines/${name}` : `/machines?state=problem&cluster=${encodeURIComponent(cluster)}`,
     TalosOperation: "/operations",
     TalosConfigPatch: `/patches/${name}`,
     TalosEtcdBackup: "/backups",
     TalosAccessRequest: "/access",
   };
-  if (isOfCluster && !OF_MACHINES.includes(reasonOf(item))) return { title, about: explain(item) };
-  return linked(pages[kind] ?? "/", title, undefined, isOfCluster ? "Show machines" : "Open");
+  return pages[kind] ?? "/";
 }
 
-/** The cause, and the steps that have no button. The page of an object has what its commands show. */
-function explain({ kind, state, steps }: Item): string {
-  const said = steps.filter(({ dialog, command }) => !dialog && (!command || kind === "TalosCluster"));
-  return [sentence(state?.cause ?? ""), ...said.map(wordsOf)].join(" ");
+/**
+ * Returns the cause of an item, followed by the steps that have no button. CLI commands are
+ * included only for a cluster. For other objects, the linked page shows what the commands would
+ * print.
+ */
+function explanationOf({ kind, state, steps }: Item): string {
+  const textSteps = steps.filter(({ dialog, command }) => !dialog && (!command || kind === "TalosCluster"));
+  return [asSentence(state?.cause ?? ""), ...textSteps.map(describeStep)].join(" ");
 }
 
-function wordsOf({ text, command }: Step): string {
-  return command ? `${text}: ${command}` : sentence(text);
+function explainOperation(item: Item, operation: Operation): string {
+  if (isDelayed(operation)) return [asSentence(item.state?.cause ?? ""), ...item.steps.map(describeStep)].join(" ");
+  return asSentence(operation.state?.cause || `Requested by ${requesterOf(operation)}`);
 }
 
+function describeStep({ text, command }: Step): string {
+  return command ? `${text}: ${command}` : asSentence(text);
+}
+
+function withLink(href: string, advice: Advice, label = "Open"): Advice {
+  return { ...advice, button: linkButton(href, label, advice.title) };
+}
+
+/** Returns a button that opens a page. Screen readers announce `subject` after the label. */
+function linkButton(href: string, label: string, subject: string): JSX.Element {
+  return (
+    <Button component={Link} href={href} variant="default" aria-label={`${label}: ${subject}`}>
+      {label}
+    </Button>
+  );
+}
+
+/** Returns the button that opens the dialog or the page that a step names. */
 function buttonOf({ text, dialog, subject }: Step, task: Task, cluster: Cluster): JSX.Element {
   switch (dialog) {
     case "accept":
-      return <Action {...(subject === "tryAgain" ? tryAgainOf(cluster.name) : acceptanceOf(cluster.name))} />;
+      return <Action {...(subject === "tryAgain" ? tryAgainAction(cluster.name) : acceptAction(cluster.name))} />;
     case "addMachine":
-      return open("/add", "Add machine", cluster.name);
+      return linkButton("/add", "Add machine", cluster.name);
     case "backup":
-      return <Action {...backupOf(task.map((item) => item.cluster))} />;
+      return <Action {...backupAction(task.map((item) => item.cluster))} />;
     case "defragment":
-      return <Action {...defragmentOf(cluster.name)} />;
+      return <Action {...defragmentAction(cluster.name)} />;
     case "patch":
-      return open(`/patches/${subject}`, text, cluster.name);
+      return linkButton(`/patches/${subject}`, text, cluster.name);
     case "reboot":
-      return <Action {...rebootOf(cluster.name, true)} />;
+      return <Action {...rebootAction(cluster.name, true)} />;
     case "saveVersions":
-      return <Action {...saveVersionsOf(cluster.name)} />;
-    default:
-      return (
-        <Action {...upgradeOf(cluster, { kind: dialog, ...(subject && { version: subject }) })} label={UPGRADES[dialog] ?? "Upgrade"} />
-      );
+      return <Action {...saveVersionsAction(cluster.name)} />;
+    default: {
+      // Every other dialog name is a kind of upgrade, and the subject is its target version.
+      const preset = subject ? { kind: dialog, version: subject } : { kind: dialog };
+      return <Action {...upgradeAction(cluster, preset)} label={UPGRADE_LABELS[dialog] ?? "Upgrade"} />;
+    }
   }
 }

@@ -1,39 +1,48 @@
+// The small cards on a cluster's page: etcd, backups, UPS, extensions, policies and access.
+
 import { Group, Stack } from "@mantine/core";
 import type { JSX, ReactNode } from "react";
 import { Health, type Cluster, type ClusterDetails, type Condition, type Machine } from "../../api/client";
 import { useMembers } from "../../api/hooks";
 import { useLive } from "../../api/live";
-import { Action, type Choice } from "../../components/Action";
+import { Action, type ActionProps } from "../../components/Action";
 import { Ago, Command, Facts } from "../../components/Details";
 import { Meter } from "../../components/Meter";
-import { Badge, Dimmed, Row, Section, To, toneOf, type Tone } from "../../components/Page";
+import { Badge, Dimmed, Row, Section, TextLink, toneOf, type BadgeContent } from "../../components/Page";
 import { ExtensionsForm, POLICIES, PoliciesForm, shortName } from "../../dialogs/settings";
-import { nameOf, percent, scheduleOf, sentence, size } from "../../text";
+import { asSentence, formatBytes, formatSchedule, nameOf, percent } from "../../text";
 
-/** The status of a machine that does not answer still has its last report. */
-function membership(machine: Machine): [Tone, string] {
-  const silent = [Health.FAILED, Health.NOT_KNOWN, Health.POWERED_OFF].some((health) => health === machine.state?.health);
-  if (silent || !machine.etcdMember || machine.state?.reason === "OperationInProgress") return ["inactive", "Not known"];
-  return ["good", machine.etcdLeader ? "Leader" : "Member"];
+/**
+ * Returns the badge for a control plane's role in etcd. A machine that does not respond still has
+ * its last report in its status. That report may be stale, so the badge then says "Not known".
+ */
+function membershipOf(machine: Machine): BadgeContent {
+  const isUnresponsive = [Health.FAILED, Health.NOT_KNOWN, Health.POWERED_OFF].some((health) => health === machine.state?.health);
+  const isInOperation = machine.state?.reason === "OperationInProgress";
+  if (isUnresponsive || isInOperation || !machine.etcdMember) return { tone: "inactive", label: "Not known" };
+  return { tone: "good", label: machine.etcdLeader ? "Leader" : "Member" };
 }
 
 export function Etcd({ cluster: { name, etcd } }: { cluster: Cluster }): JSX.Element {
-  const members = useMembers(name).filter((it) => it.role === "controlplane");
-  const quota = etcd?.quota ? ` of ${size(etcd.quota, 1024)}` : "";
+  const members = useMembers(name).filter((machine) => machine.role === "controlplane");
+  const quota = etcd?.quota ? ` of ${formatBytes(etcd.quota, 1024)}` : "";
   return (
     <Section title="etcd">
       <Stack gap="xs">
-        {etcd?.alarms.map((it) => (
-          <Badge key={it} tone="failed">
-            Alarm {it}
+        {etcd?.alarms.map((alarm) => (
+          <Badge key={alarm} tone="failed">
+            Alarm {alarm}
           </Badge>
         ))}
-        {members.map((it) => (
-          <Group key={it.name} justify="space-between" fz="sm">
-            {nameOf(it)}
-            <Badge tone={membership(it)[0]}>{membership(it)[1]}</Badge>
-          </Group>
-        ))}
+        {members.map((member) => {
+          const { tone, label } = membershipOf(member);
+          return (
+            <Group key={member.name} justify="space-between" fz="sm">
+              {nameOf(member)}
+              <Badge tone={tone}>{label}</Badge>
+            </Group>
+          );
+        })}
         {etcd ? (
           <Meter label="Size" percent={percent(etcd.size, etcd.quota)} about={`${etcd.sizeText}${quota}`} />
         ) : (
@@ -44,9 +53,11 @@ export function Etcd({ cluster: { name, etcd } }: { cluster: Cluster }): JSX.Ele
   );
 }
 
-/** A missing backup is among the tasks. */
+/**
+ * Lists a cluster's backups. Without any, the card is hidden, because a task already warns of that.
+ */
 export function Backups({ cluster }: { cluster: string }): ReactNode {
-  const backups = useLive().backups.filter((it) => it.cluster === cluster);
+  const backups = useLive().backups.filter((backup) => backup.cluster === cluster);
   return (
     backups.length > 0 && (
       <Section title="Backups">
@@ -55,7 +66,7 @@ export function Backups({ cluster }: { cluster: string }): ReactNode {
             <Row
               key={name}
               tone={toneOf(state)}
-              title={<To href="/backups">{name}</To>}
+              title={<TextLink href="/backups">{name}</TextLink>}
               about={
                 newest ? (
                   <>
@@ -73,47 +84,51 @@ export function Backups({ cluster }: { cluster: string }): ReactNode {
   );
 }
 
-const POWER: Partial<Record<string, [Tone, string]>> = {
-  OnMains: ["good", "On mains"],
-  OnBattery: ["waiting", "On battery"],
-  PowerCut: ["failed", "Power cut"],
+/** The badge for each reason of the condition MainsPower. */
+const POWER_BADGES: Partial<Record<string, BadgeContent>> = {
+  OnMains: { tone: "good", label: "On mains" },
+  OnBattery: { tone: "waiting", label: "On battery" },
+  PowerCut: { tone: "failed", label: "Power cut" },
 };
 
 /** Shows the condition MainsPower, which only a cluster with spec.powerCut has. */
 export function Ups({ power }: { power: Condition | undefined }): ReactNode {
   if (!power) return null;
-  const [tone, label] = POWER[power.reason] ?? ["waiting", "Not known"];
+  const { tone, label } = POWER_BADGES[power.reason] ?? { tone: "waiting", label: "Not known" };
   return (
     <Section title="UPS" side={<Badge tone={tone}>{label}</Badge>}>
-      <Dimmed>{sentence(power.message)}</Dimmed>
+      <Dimmed>{asSentence(power.message)}</Dimmed>
     </Section>
   );
 }
 
-interface Props {
+interface SettingsProps {
   cluster: string;
   details: ClusterDetails;
+  /** The digest of the cluster's spec, with which the server detects a concurrent edit. */
   digest: string;
-  /** Called after a change. */
+  /** Called after a change has been saved. */
   done: () => void;
 }
 
-const UPDATE = ["update talosclusters"];
+const UPDATE_CLUSTERS = ["update talosclusters"];
 
-export function extensionsOf({ details: { extensions, extensionsRefusal }, ...edited }: Props): Choice {
+/** Returns the action that edits a cluster's system extensions. */
+export function extensionsAction({ details, ...formProps }: SettingsProps): ActionProps {
+  const { extensions, extensionsRefusal } = details;
   return {
     label: "Edit the extensions",
-    title: `Extensions of ${edited.cluster}`,
-    needs: UPDATE,
+    title: `Extensions of ${formProps.cluster}`,
+    needs: UPDATE_CLUSTERS,
     unless: extensionsRefusal !== "" && `They cannot be edited here: ${extensionsRefusal}.`,
-    children: <ExtensionsForm {...edited} current={extensions} />,
+    children: <ExtensionsForm {...formProps} current={extensions} />,
   };
 }
 
-export function Extensions(props: Props): ReactNode {
+export function Extensions(props: SettingsProps): ReactNode {
   const { extensions } = props.details;
   if (extensions.length === 0) return null;
-  const edit = extensionsOf(props);
+  const edit = extensionsAction(props);
   return (
     <Section title="Extensions" side={<Action {...edit} label="Edit" name={edit.label} size="xs" />}>
       <Dimmed>{extensions.map(shortName).join(", ")}</Dimmed>
@@ -121,12 +136,20 @@ export function Extensions(props: Props): ReactNode {
   );
 }
 
-export function Schedule({ details: { policies, healthChecks }, ...edited }: Props): ReactNode {
+/** Shows a cluster's maintenance windows, policies and health checks. */
+export function Schedule({ details, ...formProps }: SettingsProps): ReactNode {
+  const { policies, healthChecks } = details;
   if (!policies) return null;
-  const windows = policies.windows.map((it) => `${scheduleOf(it.schedule, it.timeZone)}, for ${it.duration}`);
+  const windows = policies.windows.map(({ schedule, timeZone, duration }) => `${formatSchedule(schedule, timeZone)}, for ${duration}`);
   const edit = (
-    <Action label="Edit" name="Edit the windows and policies" size="xs" title={`Windows and policies of ${edited.cluster}`} needs={UPDATE}>
-      <PoliciesForm {...edited} current={policies} />
+    <Action
+      label="Edit"
+      name="Edit the windows and policies"
+      size="xs"
+      title={`Windows and policies of ${formProps.cluster}`}
+      needs={UPDATE_CLUSTERS}
+    >
+      <PoliciesForm {...formProps} current={policies} />
     </Action>
   );
   return (
@@ -134,7 +157,7 @@ export function Schedule({ details: { policies, healthChecks }, ...edited }: Pro
       <Facts
         facts={[
           { label: "Windows", values: windows.length > 0 ? windows : ["Any time"] },
-          ...POLICIES.map(([key, label]) => ({ label, values: [policies[key] ? "Automatic" : "Manual"] })),
+          ...POLICIES.map(({ key, label }) => ({ label, values: [policies[key] ? "Automatic" : "Manual"] })),
           { label: "Health checks", values: healthChecks },
         ]}
       />
@@ -142,16 +165,17 @@ export function Schedule({ details: { policies, healthChecks }, ...edited }: Pro
   );
 }
 
+/** Shows a cluster's Secret, the CA that expires first, and the commands that fetch credentials. */
 export function Access({ cluster, details }: { cluster: string; details: ClusterDetails }): JSX.Element {
-  const [first] = details.authorities.toSorted((a, b) => a.endTime.localeCompare(b.endTime));
-  const end = first && `${first.endTime.slice(0, 10)} (${first.name})`;
+  const [firstToExpire] = details.authorities.toSorted((left, right) => left.endTime.localeCompare(right.endTime));
+  const expiry = firstToExpire ? `${firstToExpire.endTime.slice(0, "YYYY-MM-DD".length)} (${firstToExpire.name})` : "";
   return (
     <Section title="Access">
       <Stack gap="sm">
         <Facts
           facts={[
             { label: "Secrets", values: [details.secret] },
-            { label: "First CA expires", values: [end ?? ""] },
+            { label: "First CA expires", values: [expiry] },
           ]}
         />
         <Command label="Get a kubeconfig" args={`kubeconfig --cluster ${cluster}`} />

@@ -1,108 +1,131 @@
+// The parts of a cluster's page that show available upgrades, upcoming work and past operations.
+
 import { Text } from "@mantine/core";
 import type { JSX, ReactNode } from "react";
-import { Health, type Appointment, type Cluster } from "../../api/client";
+import { Health, type Appointment, type Cluster, type Operation } from "../../api/client";
 import { useNow } from "../../api/hooks";
 import { useLive } from "../../api/live";
 import { Action } from "../../components/Action";
 import { Ago } from "../../components/Details";
-import { Dimmed, Row, Section, Status, To, toneOf } from "../../components/Page";
+import { Dimmed, Row, Section, Status, TextLink, toneOf } from "../../components/Page";
 import { isOpen, isRunning, newestFirst } from "../../components/progress";
-import { upgradeOf } from "../../dialogs/operations";
-import { useOffered } from "../../dialogs/versions";
-import { duration, isNewer, requesterOf, sentence, titleOf } from "../../text";
-import { Continue } from "../Operation";
+import { upgradeAction } from "../../dialogs/operations";
+import { useTalosReleases } from "../../dialogs/versions";
+import { asSentence, formatDuration, isNewer, requesterOf, titleOf } from "../../text";
+import { ContinueButton } from "../Operation";
 
 const HISTORY_SHOWN = 5;
-const WORK = ["TalosOperation", "TalosEtcdBackup"];
-const UNREAD = "It is not known, because you may not read all objects.";
+/** The kinds from which the agenda is built. */
+const AGENDA_KINDS = ["TalosOperation", "TalosEtcdBackup"];
+const FORBIDDEN_NOTE = "It is not known, because you may not read all objects.";
 
-/** The releases that are newer than the spec and the machines. An operation that is not finished comes first. */
-export function Newer({ cluster, kubernetes }: { cluster: Cluster; kubernetes?: string }): ReactNode {
-  const { running, versions, error } = useOffered(cluster.name);
-  const isBusy = useLive().operations.some((it) => it.cluster === cluster.name && isOpen(it) && it.kind.endsWith("Upgrade"));
-  const talos = versions?.find((version) => [cluster.talosVersion, ...running].every((other) => isNewer(version, other)));
-  const isNext = kubernetes && isNewer(`${kubernetes}.0`, cluster.kubernetesVersion);
+/**
+ * Offers upgrades to newer Talos and Kubernetes releases, unless an upgrade is still unfinished.
+ * `kubernetes` is the next minor release that all machines can run, such as `v1.37`.
+ */
+export function UpgradeOffers({ cluster, kubernetes }: { cluster: Cluster; kubernetes?: string }): ReactNode {
+  const { running, versions, error } = useTalosReleases(cluster.name);
+  const { operations } = useLive();
+  const isUpgrading = operations.some(
+    (operation) => operation.cluster === cluster.name && isOpen(operation) && operation.kind.endsWith("Upgrade"),
+  );
+  const currentVersions = [cluster.talosVersion, ...running];
+  const newerTalos = versions?.find((version) => currentVersions.every((current) => isNewer(version, current)));
+  const hasNewerKubernetes = kubernetes && isNewer(`${kubernetes}.0`, cluster.kubernetesVersion);
+  if (isUpgrading || !(newerTalos || hasNewerKubernetes || error)) return null;
+
   const offer = (title: string, kind: string, version: string): JSX.Element => (
     <Row tone="inactive" title={`${title} fits this cluster`}>
-      <Action {...upgradeOf(cluster, { kind, version })} label="Plan" name={`Plan the upgrade to ${title}`} size="xs" />
+      <Action {...upgradeAction(cluster, { kind, version })} label="Plan" name={`Plan the upgrade to ${title}`} size="xs" />
     </Row>
   );
   return (
-    !isBusy &&
-    (talos || isNext || error) && (
-      <div className="rows">
-        {talos && offer(`Talos ${talos}`, "talosUpgrade", talos)}
-        {isNext && offer(`Kubernetes ${kubernetes}`, "kubernetesUpgrade", `${kubernetes}.0`)}
-        {error && (
-          <Text size="sm" c="dimmed" title={error}>
-            Whether a newer Talos fits is not known: the Image Factory could not be asked.
-          </Text>
-        )}
-      </div>
-    )
+    <div className="rows">
+      {newerTalos && offer(`Talos ${newerTalos}`, "talosUpgrade", newerTalos)}
+      {hasNewerKubernetes && offer(`Kubernetes ${kubernetes}`, "kubernetesUpgrade", `${kubernetes}.0`)}
+      {error && (
+        <Text size="sm" c="dimmed" title={error}>
+          Whether a newer Talos fits is not known: the Image Factory could not be asked.
+        </Text>
+      )}
+    </div>
   );
 }
 
-/** What comes next. The running operation, and those that wait for a person, have their own places. */
-export function Next({ agenda }: { agenda: Appointment[] }): ReactNode {
+/**
+ * Lists a cluster's upcoming operations and backups. It omits the running operation, which the
+ * machines card shows, and operations that need the user, which appear as tasks.
+ */
+export function Agenda({ agenda }: { agenda: Appointment[] }): ReactNode {
   const { operations, machines, forbidden } = useLive();
   const now = useNow();
-  const entries = agenda.map((entry) => ({ entry, operation: operations.find((it) => it.name === entry.operation) }));
-  const coming = entries.filter(({ entry, operation }) =>
-    operation ? operation.state?.health === Health.WORKING && !isRunning(operation) : !entry.operation,
-  );
-  if (coming.length === 0 && !forbidden.some((kind) => WORK.includes(kind))) return null;
+  const upcoming = agenda
+    .map((appointment) => ({ appointment, operation: operations.find(({ name }) => name === appointment.operation) }))
+    .filter(({ appointment, operation }) => (operation ? isQueued(operation) : !appointment.operation));
+  const mayBeIncomplete = forbidden.some((kind) => AGENDA_KINDS.includes(kind));
+  if (upcoming.length === 0 && !mayBeIncomplete) return null;
   return (
     <Section title="Next">
       <div className="rows">
-        {coming.map(({ entry: { subject, time, when }, operation }) => (
+        {upcoming.map(({ appointment, operation }) => (
           <Row
-            key={operation?.name ?? subject}
+            key={operation?.name ?? appointment.subject}
             tone="inactive"
-            title={operation ? <To href={`/operations/${operation.name}`}>{titleOf(operation, machines)}</To> : subject}
-            about={
-              (time
-                ? `${when}, in ${duration(Date.parse(time) - now)}`
-                : sentence(operation?.state?.message || when.replace("a person", "manual action"))) +
-              (operation ? ` · by ${requesterOf(operation)}` : "")
+            title={
+              operation ? <TextLink href={`/operations/${operation.name}`}>{titleOf(operation, machines)}</TextLink> : appointment.subject
             }
+            about={describeTiming(appointment, operation, now) + (operation ? ` · by ${requesterOf(operation)}` : "")}
           >
-            {operation && <Continue operation={operation} />}
+            {operation && <ContinueButton operation={operation} />}
           </Row>
         ))}
-        {coming.length === 0 && <Dimmed>{UNREAD}</Dimmed>}
+        {upcoming.length === 0 && <Dimmed>{FORBIDDEN_NOTE}</Dimmed>}
       </div>
     </Section>
   );
 }
 
+/** Whether an operation is waiting for its turn or for a maintenance window. */
+function isQueued(operation: Operation): boolean {
+  return operation.state?.health === Health.WORKING && !isRunning(operation);
+}
+
+/** Says when an appointment is due, or what it waits for if it has no time. */
+function describeTiming({ time, when }: Appointment, operation: Operation | undefined, now: number): string {
+  if (time) return `${when}, in ${formatDuration(Date.parse(time) - now)}`;
+  // The API keeps the value "needs a person" stable for programs. Users read "needs manual action",
+  // as in the CLI.
+  return asSentence(operation?.state?.message || when.replace("a person", "manual action"));
+}
+
+/** Lists a cluster's most recent finished operations. */
 export function History({ cluster }: { cluster: string }): ReactNode {
   const { operations, machines, forbidden } = useLive();
-  const ended = newestFirst(operations.filter((it) => it.cluster === cluster && !isOpen(it)));
+  const ended = newestFirst(operations.filter((operation) => operation.cluster === cluster && !isOpen(operation)));
   if (ended.length === 0 && !forbidden.includes("TalosOperation")) return null;
-  const all = (
+  const showAllLink = (
     <Text size="sm">
-      <To href={`/operations?cluster=${cluster}`}>Show all</To>
+      <TextLink href={`/operations?cluster=${cluster}`}>Show all</TextLink>
     </Text>
   );
   return (
-    <Section title="History" side={ended.length > HISTORY_SHOWN && all}>
+    <Section title="History" side={ended.length > HISTORY_SHOWN && showAllLink}>
       <div className="rows">
-        {ended.slice(0, HISTORY_SHOWN).map((it) => (
+        {ended.slice(0, HISTORY_SHOWN).map((operation) => (
           <Row
-            key={it.name}
-            tone={toneOf(it.state)}
-            title={<To href={`/operations/${it.name}`}>{titleOf(it, machines)}</To>}
+            key={operation.name}
+            tone={toneOf(operation.state)}
+            title={<TextLink href={`/operations/${operation.name}`}>{titleOf(operation, machines)}</TextLink>}
             about={
               <>
-                By {requesterOf(it)}, <Ago time={it.endTime || it.createTime} />
+                By {requesterOf(operation)}, <Ago time={operation.endTime || operation.createTime} />
               </>
             }
           >
-            {it.state?.health !== Health.GOOD && <Status state={it.state} />}
+            {operation.state?.health !== Health.GOOD && <Status state={operation.state} />}
           </Row>
         ))}
-        {ended.length === 0 && <Dimmed>{UNREAD}</Dimmed>}
+        {ended.length === 0 && <Dimmed>{FORBIDDEN_NOTE}</Dimmed>}
       </div>
     </Section>
   );

@@ -1,77 +1,82 @@
+// The "Configuration" tab of a machine: its pending differences, its patches and its declared
+// configuration.
+
 import { Stack, Text } from "@mantine/core";
 import { useEffect, useState, type JSX } from "react";
-import { api, explain, type GetConfigurationResponse, type Machine } from "../../api/client";
+import { api, errorMessage, type GetConfigurationResponse, type Machine } from "../../api/client";
 import { useLive } from "../../api/live";
-import { Copy, Diff, Preformatted } from "../../components/Details";
-import { Failure, Loading, Note, Row, Section, To, toneOf } from "../../components/Page";
+import { CopyTextButton, Diff, Preformatted } from "../../components/Details";
+import { Dimmed, LoadingOrFailure, Note, Row, Section, TextLink, toneOf } from "../../components/Page";
 import { targetOf } from "../../text";
 
 export function Configuration({ machine }: { machine: Machine }): JSX.Element {
   const { patches, machines, forbidden, session } = useLive();
-  const [{ answer, error }, setRead] = useState<{ answer?: GetConfigurationResponse; error?: string }>({});
+  const [{ configuration, error }, setResult] = useState<{ configuration?: GetConfigurationResponse; error?: string }>({});
+  // The declared configuration depends on the patches, so a changed patch also triggers a new read.
   useEffect(() => {
     const stop = new AbortController();
     api.inspection.getConfiguration({ machine: machine.name }, { signal: stop.signal }).then(
-      (answer) => setRead({ answer }),
-      (thrown) => stop.signal.aborted || setRead({ error: explain(thrown) }),
+      (response) => setResult({ configuration: response }),
+      (thrown) => {
+        if (!stop.signal.aborted) setResult({ error: errorMessage(thrown) });
+      },
     );
     return () => stop.abort();
   }, [machine, patches]);
-  if (!answer && forbidden.includes("TalosConfigPatch"))
+  if (!configuration && forbidden.includes("TalosConfigPatch"))
     return (
       <Note tone="inactive">
         You may not read the configuration of machines. Ask an administrator for the role ichor-admin in namespace {session?.namespace}.
       </Note>
     );
-  if (!answer) return error ? <Failure error={error} /> : <Loading />;
+  if (!configuration) return <LoadingOrFailure error={error} />;
+
+  const machinePatches = patches
+    .filter((patch) => configuration.patches.includes(patch.name))
+    .toSorted((left, right) => left.priority - right.priority);
   return (
     <>
       <div className="columns">
         <Section title="Pending difference">
           <Stack gap="sm">
-            {answer.refusal ? (
-              <Note tone="inactive">{answer.refusal}</Note>
-            ) : answer.differences.length > 0 ? (
-              <Diff text={answer.differences.join("\n")} />
-            ) : (
-              <Note tone="good">The machine runs the declared configuration.</Note>
-            )}
-            {answer.warnings.map((it) => (
-              <Note key={it} tone="waiting">
-                {it}
+            <PendingDifference configuration={configuration} />
+            {configuration.warnings.map((warning) => (
+              <Note key={warning} tone="waiting">
+                {warning}
               </Note>
             ))}
           </Stack>
         </Section>
         <Section title="Patches">
           <div className="rows">
-            {patches
-              .filter((it) => answer.patches.includes(it.name))
-              .toSorted((a, b) => a.priority - b.priority)
-              .map((it) => (
-                <Row
-                  key={it.name}
-                  tone={toneOf(it.state)}
-                  title={<To href={`/patches/${it.name}`}>{it.name}</To>}
-                  about={`Priority ${it.priority}, for ${targetOf(it, machines)}`}
-                />
-              ))}
-            {answer.patches.length === 0 && (
-              <Text size="sm" c="dimmed">
-                None applies to this machine.
-              </Text>
-            )}
+            {machinePatches.map((patch) => (
+              <Row
+                key={patch.name}
+                tone={toneOf(patch.state)}
+                title={<TextLink href={`/patches/${patch.name}`}>{patch.name}</TextLink>}
+                about={`Priority ${patch.priority}, for ${targetOf(patch, machines)}`}
+              />
+            ))}
+            {configuration.patches.length === 0 && <Dimmed>None applies to this machine.</Dimmed>}
           </div>
         </Section>
       </div>
-      {answer.yaml && (
-        <Section title="Declared configuration" side={<Copy text={answer.yaml} />}>
+      {configuration.yaml && (
+        <Section title="Declared configuration" side={<CopyTextButton text={configuration.yaml} />}>
           <Text size="sm" c="dimmed" mt={-8} mb="sm">
             Secrets and the texts of patches are hidden.
           </Text>
-          <Preformatted label="Configuration" text={answer.yaml} />
+          <Preformatted label="Configuration" text={configuration.yaml} />
         </Section>
       )}
     </>
   );
+}
+
+/** Shows how the declared configuration differs from the running one, or why that is not known. */
+function PendingDifference({ configuration }: { configuration: GetConfigurationResponse }): JSX.Element {
+  const { refusal, differences } = configuration;
+  if (refusal) return <Note tone="inactive">{refusal}</Note>;
+  if (differences.length > 0) return <Diff text={differences.join("\n")} />;
+  return <Note tone="good">The machine runs the declared configuration.</Note>;
 }

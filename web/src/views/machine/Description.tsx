@@ -1,18 +1,20 @@
+// The facts on a machine's overview: its versions, image, hardware, disks and network links.
+
 import type { JSX } from "react";
 import type { Disk, Machine, MachineDetails } from "../../api/client";
 import { Facts } from "../../components/Details";
-import { size } from "../../text";
+import { formatBytes } from "../../text";
 
+/** Joins the parts with commas, and skips empty ones. */
 function joined(...parts: (string | false | undefined)[]): string {
   return parts.filter(Boolean).join(", ");
 }
 
-function disk({ path, size: bytes, model, serial, hasTalos, contents }: Disk): string {
+function describeDisk({ path, size: bytes, model, serial, hasTalos, contents }: Disk): string {
   const content = hasTalos ? "has Talos" : contents.length > 0 && `has data: ${contents.join(", ")}`;
-  return joined(path, bytes > 0 && size(bytes, 1000), model, serial && `serial ${serial}`, content);
+  return joined(path, bytes > 0 && formatBytes(bytes, 1000), model, serial && `serial ${serial}`, content);
 }
 
-/** What a machine is, and what it runs. */
 export function Description({ machine, details }: { machine: Machine; details: MachineDetails }): JSX.Element {
   const { image } = details;
   const extensions = image?.extensions.length === 0 ? ["None"] : (image?.extensions ?? []);
@@ -27,8 +29,8 @@ export function Description({ machine, details }: { machine: Machine; details: M
     Schematic: [image?.schematic ?? ""],
     Hardware: [joined(`${details.manufacturer} ${details.product}`.trim(), details.serial && `serial ${details.serial}`)],
     UUID: [machine.name],
-    Disks: details.disks.map(disk),
-    Links: details.links.map((it) => joined(it.name, it.mac, it.up ? "up" : "down")),
+    Disks: details.disks.map(describeDisk),
+    Links: details.links.map((link) => joined(link.name, link.mac, link.up ? "up" : "down")),
     Labels: details.labels,
     "Unknown settings": details.unknownSettings,
   };

@@ -1,49 +1,49 @@
-import { Text } from "@mantine/core";
+// The "History" tab of a machine: the operations that involved it, and its Kubernetes Events.
+
 import type { JSX } from "react";
-import type { GetObjectResponse } from "../../api/client";
+import type { GetObjectResponse, Operation } from "../../api/client";
 import { useLive } from "../../api/live";
 import { Ago, Events } from "../../components/Details";
-import { Row, Section, Status, To, toneOf } from "../../components/Page";
+import { Dimmed, Row, Section, Status, TextLink, toneOf } from "../../components/Page";
 import { newestFirst } from "../../components/progress";
 import { requesterOf, titleOf } from "../../text";
 
+/** Whether an operation targets a machine, or includes it in a rollout without skipping it. */
+function involves(operation: Operation, machineName: string): boolean {
+  return operation.subject === machineName || operation.machines.some(({ name, phase }) => name === machineName && phase !== "Held");
+}
+
 export function History({ details, bootTime }: { details: GetObjectResponse; bootTime?: string }): JSX.Element {
   const { operations, machines } = useLive();
-  const own = newestFirst(
-    operations.filter((it) => it.subject === details.name || it.machines.some((one) => one.name === details.name && one.phase !== "Held")),
-  );
+  const machineOperations = newestFirst(operations.filter((operation) => involves(operation, details.name)));
   return (
     <div className="columns">
       <Section
         title="Operations"
         side={
           bootTime && (
-            <Text size="sm" c="dimmed">
+            <Dimmed>
               Booted <Ago time={bootTime} />
-            </Text>
+            </Dimmed>
           )
         }
       >
         <div className="rows">
-          {own.map((it) => (
+          {machineOperations.map((operation) => (
             <Row
-              key={it.name}
-              tone={toneOf(it.state)}
-              title={<To href={`/operations/${it.name}`}>{titleOf(it, machines)}</To>}
+              key={operation.name}
+              tone={toneOf(operation.state)}
+              title={<TextLink href={`/operations/${operation.name}`}>{titleOf(operation, machines)}</TextLink>}
               about={
                 <>
-                  By {requesterOf(it)}, <Ago time={it.createTime} />
+                  By {requesterOf(operation)}, <Ago time={operation.createTime} />
                 </>
               }
             >
-              <Status state={it.state} />
+              <Status state={operation.state} />
             </Row>
           ))}
-          {own.length === 0 && (
-            <Text size="sm" c="dimmed">
-              No stored operation names this machine.
-            </Text>
-          )}
+          {machineOperations.length === 0 && <Dimmed>No stored operation names this machine.</Dimmed>}
         </div>
       </Section>
       <Events details={details} />

@@ -1,13 +1,15 @@
+// The "Services" tab of a machine: the live state of each Talos service.
+
 import { Card } from "@mantine/core";
 import type { JSX } from "react";
 import type { Service } from "../../api/client";
 import { Ago, List } from "../../components/Details";
-import { Badge, Loading, To, type Tone } from "../../components/Page";
+import { Badge, Loading, TextLink, type Tone } from "../../components/Page";
 import { Interrupted, type Vitals } from "./vitals";
 
 const TONES: Record<string, Tone> = { Running: "good", Finished: "inactive", Skipped: "inactive" };
 
-function state(service: Service): JSX.Element {
+function stateBadgeOf(service: Service): JSX.Element {
   if (!service.failing) return <Badge tone={TONES[service.state] ?? "working"}>{service.state}</Badge>;
   return <Badge tone="failed">{service.state === "Running" ? "Unhealthy" : "Failing"}</Badge>;
 }
@@ -20,10 +22,13 @@ export function Services({ name, vitals }: { name: string; vitals: Vitals }): JS
       <List
         rows={vitals.latest.services}
         columns={[
-          ["Service", (it) => <To href={`/machines/${name}/logs?log=${encodeURIComponent(it.name)}`}>{it.name}</To>],
-          ["State", state],
-          ["Last event", (it) => it.event],
-          ["Changed", (it) => <Ago time={it.time} />, "wide"],
+          [
+            "Service",
+            (service) => <TextLink href={`/machines/${name}/logs?log=${encodeURIComponent(service.name)}`}>{service.name}</TextLink>,
+          ],
+          ["State", stateBadgeOf],
+          ["Last event", (service) => service.event],
+          ["Changed", (service) => <Ago time={service.time} />, "wide"],
         ]}
       />
     </Card>
