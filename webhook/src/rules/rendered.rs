@@ -112,9 +112,12 @@ impl<'a> Cluster<'a> {
         }
         // Problems that existed before the change are not reported, because the other objects may
         // be written for another contract.
-        let known = Vec::new();
+        let preexisting = Vec::new();
         let verdict = new.judge_change(old, machines, Weight::Invalid);
-        Verdict { known, ..verdict }
+        Verdict {
+            preexisting,
+            ..verdict
+        }
     }
 }
 

@@ -206,7 +206,7 @@ fn an_answer_that_has_had_its_effect_starts_no_shutdown_later() {
         .expect("a cluster");
     let acts = policy(false);
     let later = facts(&cluster, &acts);
-    let mut of_last_leader = operation(&later, POWER_CUT_PREFIX);
+    let mut of_last_leader = new_operation(&later, POWER_CUT_PREFIX);
     of_last_leader.metadata.creation_timestamp = Some(Time(at(990)));
     let operations = &[&of_last_leader];
     let policy = &policy(true);

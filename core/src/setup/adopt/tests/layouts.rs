@@ -106,7 +106,7 @@ pub fn objects_of(plan: &Plan, index: usize) -> Objects {
 }
 
 pub fn patched(mut objects: Objects, text: &str) -> Objects {
-    objects.patches.push(patches::trial(
+    objects.patches.push(patches::trial_patch(
         &objects.cluster,
         &objects.machine,
         text.to_owned(),
