@@ -142,12 +142,12 @@ impl CreateArgs {
 pub async fn create(args: &CreateArgs) -> Result<Outcome> {
     let kube = &args.wait.kube;
     let mut screen = Screen::on_stderr_if(args.output.is_some());
-    let mut print_created = |backup: &TalosEtcdBackup| match args.output {
-        Some(format) => output::print(backup, format),
-        None => {
-            let text = format!("{} created{}", resource_name(backup), args.dry_run.suffix());
-            Ok(screen.print(&[Line::step(Label::Request, text)])?)
+    let mut print_created = |backup: &TalosEtcdBackup| {
+        if let Some(format) = args.output {
+            return output::print(backup, format);
         }
+        let text = format!("{} created{}", resource_name(backup), args.dry_run.suffix());
+        Ok(screen.print(&[Line::step(Label::Request, text)])?)
     };
     if args.dry_run == DryRun::Client {
         let backup = args.build_backup(args.cluster.as_deref().unwrap_or_default())?;

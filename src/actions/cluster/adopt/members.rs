@@ -185,7 +185,7 @@ impl<'a> Finder<'a> {
             Some(nodes) if has_discovered_others => self.note_undiscovered(&nodes.items),
             Some(nodes) => {
                 self.read_listed(nodes.iter().map(ListedMachine::of_node).collect())
-                    .await
+                    .await;
             }
             None if has_discovered_others => {}
             None => {
