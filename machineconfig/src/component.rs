@@ -51,7 +51,7 @@ impl Component {
     /// document, then in the separate document. Each location is a document kind and a JSON
     /// pointer.
     pub(crate) fn image_locations(self) -> [(&'static str, &'static str); 2] {
-        let (main, kind) = match self {
+        let (main_pointer, kind) = match self {
             Self::ApiServer => ("/cluster/apiServer/image", "KubeAPIServerConfig"),
             Self::ControllerManager => (
                 "/cluster/controllerManager/image",
@@ -61,7 +61,7 @@ impl Component {
             Self::Proxy => ("/cluster/proxy/image", "KubeProxyConfig"),
             Self::Kubelet => ("/machine/kubelet/image", "KubeletConfig"),
         };
-        [(MAIN, main), (kind, "/image")]
+        [(MAIN, main_pointer), (kind, "/image")]
     }
 
     /// Returns the component's settings from the main document and from its separate document, if
@@ -69,12 +69,15 @@ impl Component {
     pub fn settings(self, config: &Config) -> impl Iterator<Item = &Value> {
         self.image_locations()
             .into_iter()
-            .filter_map(|(kind, image)| {
+            .filter_map(|(kind, image_pointer)| {
                 let document = config
                     .documents()
                     .iter()
                     .find(|document| document.kind() == kind)?;
-                document.value().pointer(image.strip_suffix("/image")?)
+                // The image is one of the settings, so its parent object holds all of them.
+                document
+                    .value()
+                    .pointer(image_pointer.strip_suffix("/image")?)
             })
     }
 
@@ -87,9 +90,9 @@ impl Component {
 
     /// Whether the configuration disables the component.
     pub fn is_disabled(self, config: &Config) -> bool {
-        // Only two components can also be disabled under `machine.controlPlane`. For the others,
-        // the empty name matches no field.
-        let name = match self {
+        // Only the controller manager and the scheduler have a key under `machine.controlPlane`.
+        // The other components get "", which is no key there, so the lookup below yields null.
+        let key = match self {
             Self::ControllerManager => "controllerManager",
             Self::Scheduler => "scheduler",
             _ => "",
@@ -98,7 +101,7 @@ impl Component {
             .documents()
             .iter()
             .filter(|document| document.kind() == MAIN)
-            .any(|main| main.value()["machine"]["controlPlane"][name]["disabled"] == true);
+            .any(|main| main.value()["machine"]["controlPlane"][key]["disabled"] == true);
         is_disabled_on_machine
             || self
                 .settings(config)
@@ -121,12 +124,12 @@ impl Component {
 
     /// Replaces the component's image, if the configuration sets one.
     pub(crate) fn set_image(self, config: &mut Config, image: &str) {
-        for (kind, place) in self.image_locations() {
+        for (kind, pointer) in self.image_locations() {
             let document = config
                 .documents
                 .iter_mut()
                 .find(|document| document.kind() == kind);
-            if let Some(value) = document.and_then(|document| document.value.pointer_mut(place)) {
+            if let Some(value) = document.and_then(|document| document.value.pointer_mut(pointer)) {
                 *value = image.into();
             }
         }

@@ -10,8 +10,11 @@ use crate::schema::MAIN;
 use serde_json::Value;
 use std::collections::{HashMap, VecDeque};
 
-/// The lists in the main document whose items have names. Each row has the path of the list, its
-/// JSON pointer, and the field that names an item.
+/// The lists in the main document whose items have names. The columns are:
+///
+/// 1. The dotted path of the list, by which [`naming_field`] looks the list up.
+/// 2. The same path as a JSON pointer, for reading and replacing the list.
+/// 3. The field that holds the name of an item.
 const NAMED_LISTS: [(&str, &str, &str); 2] = [
     ("machine.files", "/machine/files", "path"),
     ("machine.kernel.modules", "/machine/kernel/modules", "name"),
@@ -68,8 +71,12 @@ pub(crate) fn positions(old: &[Value], new: &[Value], field: &str) -> Vec<Option
 
 /// Returns the items of `new`, with those that `old` also has in the order of `old`.
 ///
-/// This first picks the name for each position, and then takes the next item of `new` with that
-/// name. Moving the items directly could swap an item with a new item of the same name.
+/// For example, `a b` in `old` and `c b d a` in `new` give `c a d b`: the added items `c` and `d`
+/// stay in place, and the shared items fill the other positions in their old order.
+///
+/// Each position first gets a name, and then the next unused item of `new` with that name. Moving
+/// the shared items directly could move one past an added item of the same name, and the order of
+/// such items matters to Talos.
 fn reordered(old: &[Value], new: &[Value], field: &str) -> Value {
     let positions = positions(old, new, field);
     let mut old_order: Vec<usize> = positions.iter().flatten().copied().collect();
@@ -78,6 +85,7 @@ fn reordered(old: &[Value], new: &[Value], field: &str) -> Value {
     let mut unused_by_name = positions_by_name(new, field);
     let ordered = new.iter().zip(positions).filter_map(|(entry, position)| {
         let name_source = match position {
+            // The position of a shared item gets the next shared name in the order of `old`.
             Some(_) => old.get(old_order.next()?)?,
             None => entry,
         };

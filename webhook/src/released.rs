@@ -214,7 +214,7 @@ deprecated! {
     /// result is treated as "not found".
     #[derive(Clone, Debug, Default, PartialEq)]
     pub struct Findings {
-        /// Whether the caller has the verb.
+        /// Whether RBAC grants the caller the verb that the request requires, such as `reclaim`.
         pub verb: Answer<Access>,
         /// The cluster of the object.
         pub cluster: Answer<ClusterLookup>,

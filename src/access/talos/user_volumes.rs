@@ -1,4 +1,6 @@
 //! Reads the state of the user volumes on running machines.
+//!
+//! Also provides the read-only connection to a machine, which verifies the machine's identity.
 
 use super::description::machine_identity;
 use super::etcd::address;
@@ -19,7 +21,8 @@ use std::collections::HashMap;
 const USER_VOLUME_PREFIX: &str = "u-";
 
 impl Machine {
-    /// Reads which of the declared volumes do not work.
+    /// Checks the volumes that the machine's configuration declares, and returns those that do not
+    /// work. Returns [`Volumes::Unreadable`] if a read from Talos fails.
     pub async fn declared_volumes(&self) -> Volumes {
         let connection = &self.connection;
         let Ok((volumes, discovered)) =
@@ -81,11 +84,12 @@ impl Machines {
             HashMap::new()
         };
         let volumes = volumes.into_iter().filter_map(|volume| {
-            let error_of_talos = || errors.get(&volume.name).map(|text| remote(text));
+            // `remote` sanitizes the error text, which comes from the machine.
+            let sanitized_error = || errors.get(&volume.name).map(|text| remote(text));
             Some(Volume {
                 name: volume.name.strip_prefix(USER_VOLUME_PREFIX)?.to_owned(),
                 phase: volume.phase,
-                failure: volume.failure.map(str::to_owned).or_else(error_of_talos),
+                failure: volume.failure.map(str::to_owned).or_else(sanitized_error),
                 location: volume.location,
                 size: volume.size,
             })

@@ -6,8 +6,11 @@ use ichor_core::backup::{SnapshotNeed, snapshot_before_start};
 use ichor_core::operations::{Halt, OperationFacts, Report, halted};
 use std::time::Duration;
 
-/// Checks that an upgrade has its snapshot. Returns `None` if the first machines may start.
-/// Otherwise returns a report that records the snapshot in the status, or waits for a snapshot.
+/// Holds an upgrade back until its status names a recent etcd snapshot, if the upgrade needs one.
+///
+/// Returns `None` if the upgrade may start on its first machines. If a suitable snapshot exists,
+/// returns a report that records the snapshot's name in the status. Otherwise, requests a snapshot
+/// and returns a report that makes the upgrade wait.
 pub async fn await_snapshot(
     context: &Context,
     facts: &OperationFacts,

@@ -62,8 +62,8 @@ impl Runner<'_> {
             Action::DeleteMachine(then) => {
                 then(task, Box::pin(self.delete_machine(machine)).await?)
             }
-            Action::PullInstaller(pull, then) => {
-                await_pull(task, then, Box::pin(self.pull(*pull))).await
+            Action::PullInstaller(request, then) => {
+                await_pull(task, then, Box::pin(self.pull(*request))).await
             }
             Action::PullComponents {
                 fresh,
@@ -128,21 +128,24 @@ impl Runner<'_> {
 
     /// Pulls the installer image of an upgrade. Before that, checks that the extensions exist for
     /// the new version, and registers a new schematic with the Image Factory.
-    async fn pull(&self, pull: Pull<Fresh>) -> Result<(), Halt> {
+    async fn pull(&self, request: Pull<Fresh>) -> Result<(), Halt> {
         let halt = |error: FactoryError| match error {
             FactoryError::Unavailable { .. } => Halt::wait(NOT_READY, error.to_string()),
             FactoryError::Refused { .. } => Halt::Fail(error.to_string()),
         };
         let allow_local = self.services.allow_local_addresses;
-        let checks = pull.schematics_to_check.iter().map(|schematic| {
-            Factory::check_schematic_if_reachable(schematic, &pull.version, allow_local)
+        let checks = request.schematics_to_check.iter().map(|schematic| {
+            Factory::check_schematic_if_reachable(schematic, &request.version, allow_local)
         });
         try_join_all(checks).await.map_err(halt)?;
-        if let Some(registration) = &pull.registration {
-            let prepared = Factory::prepare(registration, &pull.version, allow_local).await;
+        if let Some(registration) = &request.registration {
+            let prepared = Factory::prepare(registration, &request.version, allow_local).await;
             prepared.map_err(halt)?;
         }
-        pull.fresh.pull(&pull.image, pull.uses_lifecycle_api).await
+        request
+            .fresh
+            .pull(&request.image, request.uses_lifecycle_api)
+            .await
     }
 
     /// Applies the manifests to the cluster. Returns a summary of the changes, if there were any.

@@ -53,10 +53,10 @@ impl Connection {
     /// configuration, by the clock of the node. Returns `None` if the kubelet is unhealthy, or does
     /// not use these settings yet. This requires the role os:admin.
     pub async fn kubelet_healthy_since(&self) -> Result<Option<Timestamp>, TalosError> {
-        let filters = self
+        let node_ip_configs = self
             .specs("k8s", "NodeIPConfigs.kubernetes.talos.dev")
             .await?;
-        let picked = self.specs("k8s", "NodeIPs.kubernetes.talos.dev").await?;
+        let node_ips = self.specs("k8s", "NodeIPs.kubernetes.talos.dev").await?;
         // Read the resources in the order in which Talos writes them. Otherwise, an old spec or
         // service could be mistaken for the result of newer settings.
         let settings = self.resource(SETTINGS, KUBELET_ID, RESPONSE_LIMIT).await?;
@@ -66,10 +66,12 @@ impl Connection {
             .as_ref()
             .and_then(parse_yaml)
             .is_some_and(|settings| !settings["extraArgs"]["node-ip"].is_null());
-        let has_stale_address = filters
+        let has_stale_address = node_ip_configs
             .iter()
-            .zip(&picked)
-            .any(|(filter, picked)| !are_in_valid_subnets(filter, picked));
+            .zip(&node_ips)
+            .any(|(config, node_ip)| !are_in_valid_subnets(config, node_ip));
+        // A `node-ip` flag in `extraArgs` overrides the addresses that Talos picks, so stale
+        // addresses do not affect a kubelet that has the flag.
         if has_stale_address && !has_node_ip_flag {
             return Ok(None);
         }
@@ -84,17 +86,17 @@ fn parse_yaml(resource: &Resource) -> Option<Value> {
     serde_saphyr::from_str(&resource.spec.as_ref()?.yaml_spec).ok()
 }
 
-/// Whether all addresses that Talos has picked for the Node are in the filter's `validSubnets`. If
-/// the machine has no address in new subnets, Talos keeps the old addresses until the next boot.
-fn are_in_valid_subnets(filter: &Value, picked: &Value) -> bool {
+/// Whether all addresses that Talos has picked for the Node are in the configured `validSubnets`.
+/// If the machine has no address in new subnets, Talos keeps the old addresses until the next boot.
+fn are_in_valid_subnets(node_ip_config: &Value, node_ip: &Value) -> bool {
     let subnets = || {
-        filter["validSubnets"]
+        node_ip_config["validSubnets"]
             .as_array()
             .into_iter()
             .flatten()
             .filter_map(Value::as_str)
     };
-    let addresses = picked["addresses"].as_array().into_iter().flatten();
+    let addresses = node_ip["addresses"].as_array().into_iter().flatten();
     addresses
         .filter_map(|address| address.as_str()?.parse::<IpAddr>().ok())
         .all(|address| subnets_select(subnets(), address))
@@ -106,11 +108,11 @@ fn are_in_valid_subnets(filter: &Value, picked: &Value) -> bool {
 /// the health changes. So its creation time is the last start, and its update time is the last
 /// change of health.
 fn healthy_since(settings: &Resource, spec: &Resource, service: Resource) -> Option<Timestamp> {
-    let time = |time: prost_types::Timestamp| Timestamp::new(time.seconds, time.nanos).ok();
-    let updated = |resource: &Resource| time(resource.metadata.as_ref()?.updated?);
+    let to_timestamp = |time: prost_types::Timestamp| Timestamp::new(time.seconds, time.nanos).ok();
+    let updated = |resource: &Resource| to_timestamp(resource.metadata.as_ref()?.updated?);
     let is_current = updated(spec)? >= updated(settings)?
         || spec_has_settings(&parse_yaml(spec)?, &parse_yaml(settings)?);
-    let has_restarted = time(service.metadata.as_ref()?.created?)? >= updated(spec)?;
+    let has_restarted = to_timestamp(service.metadata.as_ref()?.created?)? >= updated(spec)?;
     let since = updated(&service)?;
     let (_, state) = decode::<specs::Service>(service).ok()?;
     (is_current && has_restarted && state.running && state.healthy).then_some(since)

@@ -49,11 +49,11 @@ impl DryRun {
         settings.request_timeout = TIMEOUT;
         let caches = fixed::caches(&objects);
         let metrics = Metrics::register(&mut Registry::default());
-        let stored = Arc::new(FakeApiServer(objects));
+        let api_server = Arc::new(FakeApiServer(objects));
         Self(lazy_router(WebhookState::new(
             settings,
-            stored.clone(),
-            stored,
+            api_server.clone(),
+            api_server,
             caches,
             metrics,
         )))
@@ -77,7 +77,8 @@ impl DryRun {
         Ok(warnings.iter().map(Warning::to_string).collect())
     }
 
-    /// Like [`Self::admit`], but returns each warning with its kind and its field.
+    /// Runs the mutating and then the validating webhook. [`Self::admit`] wraps this method and
+    /// returns the warnings as text, whereas here each warning keeps its kind and its field.
     pub async fn judge(
         &self,
         old: &Value,
@@ -89,13 +90,15 @@ impl DryRun {
             .find(|kind| object["kind"] == kind.name || old["kind"] == kind.name);
         let paths = kind.ok_or_else(unreadable)?.paths;
         if !object.is_null()
-            && let Some((mutated, _)) = self.review(paths.mutate, paths.resource, old, object).await
+            && let Some((mutated, _)) = self
+                .post_review(paths.mutate, paths.resource, old, object)
+                .await
             && let Some(patch) = decode_patch(&mutated)
         {
             json_patch::patch(object, &patch).map_err(|_| unreadable())?;
         }
         let (response, mut warnings) = self
-            .review(paths.validate, paths.resource, old, object)
+            .post_review(paths.validate, paths.resource, old, object)
             .await
             .ok_or_else(unreadable)?;
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
@@ -116,7 +119,7 @@ impl DryRun {
     }
 
     /// Sends an AdmissionReview to `path`. Returns the review's `response`, and its warnings.
-    async fn review(
+    async fn post_review(
         &self,
         path: &str,
         resource: &str,

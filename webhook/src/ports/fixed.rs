@@ -64,6 +64,7 @@ impl<K: InPart + Selectable> CachedObject<K> {
 
 impl<K: InPart + Sync + Selectable> Cache<K> for FixedCache<K> {
     fn complete_until(&self) -> Option<Instant> {
+        // The objects never change, so the cache is always up to date.
         Some(Instant::now())
     }
 
@@ -73,8 +74,8 @@ impl<K: InPart + Sync + Selectable> Cache<K> for FixedCache<K> {
     }
 }
 
-/// Returns caches of all kinds that contain `objects`. The keys are resources, such as
-/// `talosmachines`.
+/// Builds one cache for each cached kind, and fills it from `objects`. The keys of `objects` are
+/// plural resource names, such as `talosmachines`.
 pub fn caches(objects: &BTreeMap<&'static str, Vec<Value>>) -> Caches {
     Caches::default()
         .with(FixedCache::<TalosCluster>::new(objects))
@@ -97,6 +98,7 @@ pub(crate) fn page(
         .into_iter()
         .flatten()
         .filter(|object| selector.matches(object));
+    // A token that is not a number skips all objects, which gives an empty last page.
     let from: usize = from.map_or(Ok(0), str::parse).unwrap_or(usize::MAX);
     let mut rest = matching.skip(from);
     let items: Result<_, _> = rest

@@ -89,7 +89,8 @@ pub async fn outside_git(client: &Client, cluster: &TalosCluster) -> Vec<Row> {
     let namespace = cluster.namespace().unwrap_or_default();
     let objects = match Declared::list(client, &namespace, &cluster.name_any()).await {
         Ok(objects) => objects,
-        // A viewer may not read patches, and could not remove an override either.
+        // RBAC forbids a viewer to list patches. Show no error, because a viewer lacks the
+        // permission to remove an override anyway.
         Err(error) if error.downcast_ref().is_some_and(ActionError::is_forbidden) => {
             return Vec::new();
         }
@@ -108,6 +109,8 @@ pub async fn outside_git(client: &Client, cluster: &TalosCluster) -> Vec<Row> {
             continue;
         }
         let name = declared.name();
+        // Show each JSON pointer as a dotted path. A pointer escapes a slash within a key as `~1`.
+        // Unescape it last, or that slash would also become a dot.
         let paths = pointers.iter().map(|pointer| {
             pointer
                 .trim_start_matches('/')

@@ -63,12 +63,12 @@ impl Warnings {
             });
             preexisting.extend(confirmed.cloned());
         }
-        for text in edit_warnings {
-            let line = (display_name(edit.file), text.clone());
-            if preexisting.contains(text) {
-                self.preexisting.push(line);
+        for warning in edit_warnings {
+            let named_warning = (display_name(edit.file), warning.clone());
+            if preexisting.contains(warning) {
+                self.preexisting.push(named_warning);
             } else {
-                self.added.push(line);
+                self.added.push(named_warning);
             }
         }
     }
@@ -84,9 +84,12 @@ impl Warnings {
             .flat_map(|group| &group.change.settings)
             .any(|setting| setting.new.is_some() && setting.path.contains("TalosAPIAccess"));
         let mut preexisting = self.preexisting;
+        // Drop all preexisting warnings, except those about API access if that access changes.
         preexisting.retain(|(_, warning)| changes_access && warning.kind == WarningKind::ApiAccess);
         for (object, warning) in self.added.into_iter().chain(preexisting) {
             let line = format!("{object}: {warning}");
+            // A warning may only repeat the error that explains why a machine has no configuration.
+            // Mark such a warning as redundant, so that the text and Markdown outputs omit it.
             let groups = report.clusters.iter().flat_map(|cluster| &cluster.groups);
             let mut errors = groups.filter_map(|group| group.change.error.as_deref());
             if errors.any(|error| error.ends_with(&warning.text)) {
