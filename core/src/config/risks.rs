@@ -1,5 +1,5 @@
 //! Finds the parts of a change that could cut off a machine or its cluster [accept-risky-changes]
-//! [try-network-changes].
+//! [try-network-changes]. A *part* is a single setting that the change adds, edits or removes.
 
 use super::consequences::{node_warning, old_node, token_warning};
 use super::lookup::{MAIN, find};
@@ -19,6 +19,9 @@ use std::net::IpAddr;
 
 /// The value of a setting that is removed, as in a diff.
 const NONE: &str = "(none)";
+
+/// The maximum length that the CRDs allow for the setting and the values of a risky change.
+const TEXT_LENGTH_MAX: usize = 512;
 
 /// The kinds of documents for links, routes and the firewall.
 const NETWORK_KINDS: [&str; 25] = [
@@ -113,25 +116,26 @@ impl Risks {
         let dialled = dialled_address(machine);
         let moves_to = dialled.and_then(|dialled| replacement_address(dialled, current, rendered));
 
-        let mut guarded = replaced_cluster_settings(current, rendered);
+        let mut always_to_accept = replaced_cluster_settings(current, rendered);
         for address in removed_addresses(current, rendered, dialled, moves_to) {
             let mut value = address.to_string();
             if concealed.contains(&value) {
                 value = concealed.mask(Acceptance::REMOVE_ADDRESS, &value);
             }
-            guarded.push(change(Acceptance::REMOVE_ADDRESS, &value, None));
+            always_to_accept.push(change(Acceptance::REMOVE_ADDRESS, &value, None));
         }
 
         let mut warnings = Vec::from_iter(token_warning(current, rendered));
         if let Some(renaming) = node_renaming(machine, current, rendered) {
-            // A forecast that does not know the name of the Node assumes the name of the
-            // TalosMachine. The warning must not tell a person to delete a Node by that guess.
+            // A forecast, which predicts a change without reading the machine, may not know the
+            // name of the Node. It then assumes the name of the TalosMachine. The warning must not
+            // tell a person to delete a Node by that guess.
             let assumed = machine.metadata.name.as_deref();
             let known_name = old_node(&renaming).filter(|name| Some(*name) != assumed);
             warnings.push(node_warning(known_name));
-            guarded.push(renaming);
+            always_to_accept.push(renaming);
         }
-        guarded.extend(kube_prism_change(current, rendered, concealed));
+        always_to_accept.extend(kube_prism_change(current, rendered, concealed));
 
         let cut_off = subnets_losing_address(current, rendered, dialled, moves_to.or(dialled));
         let mut subnets = Vec::new();
@@ -141,22 +145,22 @@ impl Risks {
                 subnets.push((list, masked_change(entry, concealed)));
             }
         }
-        guarded.extend(
+        always_to_accept.extend(
             cut_off
                 .into_iter()
                 .map(|entry| masked_change(entry, concealed)),
         );
 
-        let was_closed = blocked_pod_network(current, dialled).is_some();
-        let closed = blocked_pod_network(rendered, dialled);
-        if let Some(pods) = closed
-            && !was_closed
+        let was_closed_to_pods = blocked_pod_network(current, dialled).is_some();
+        let blocked_pods = blocked_pod_network(rendered, dialled);
+        if let Some(pods) = blocked_pods
+            && !was_closed_to_pods
             && runs_ichor(cluster)
         {
             let entry = Acceptance::new(Acceptance::CLOSED_TO_PODS, pods.to_string());
-            guarded.push(masked_change(entry, concealed));
+            always_to_accept.push(masked_change(entry, concealed));
         }
-        guarded.extend(disk_encryption_changes(current, rendered));
+        always_to_accept.extend(disk_encryption_changes(current, rendered));
 
         let network = network_hash(rendered);
         let mut network_changes = network_changes(rendered, differences, concealed);
@@ -166,25 +170,25 @@ impl Risks {
         }
         let api_server = api_server_changes(differences);
         let network_and_api_server = [network_changes.as_slice(), api_server.as_slice()].concat();
-        let exact = if network_and_api_server.is_empty() {
+        let full_differences = if network_and_api_server.is_empty() {
             Vec::new()
         } else {
             exact_changes(current, rendered, concealed)
         };
-        let exact_network_changes = exact
+        let exact_network_changes = full_differences
             .iter()
             .filter(|difference| !is_of_api_server(difference));
         Self {
-            guarded,
+            guarded: always_to_accept,
             subnets,
             keys: replaced_keys(current, rendered),
             network: (!network_changes.is_empty()).then_some(network),
             untried_network: Untried::of(network_changes, exact_network_changes),
-            untried_with_api_server: Untried::of(network_and_api_server, exact.iter()),
+            untried_with_api_server: Untried::of(network_and_api_server, full_differences.iter()),
             api_server,
             unknown: unknown_changes(Some(current), rendered, concealed),
             moves_to,
-            opens_to_pods: was_closed && closed.is_none(),
+            opens_to_pods: was_closed_to_pods && blocked_pods.is_none(),
             warnings,
         }
     }
@@ -245,11 +249,11 @@ pub fn cluster_settings(config: &Config) -> Vec<Acceptance> {
     if let Some(endpoint) = network::endpoint(config) {
         settings.push(Acceptance::new(
             Acceptance::ENDPOINT,
-            bounded(endpoint, 512),
+            bounded(endpoint, TEXT_LENGTH_MAX),
         ));
     }
     if let Some(cni) = cni(config) {
-        settings.push(Acceptance::new(Acceptance::CNI, bounded(&cni, 512)));
+        settings.push(Acceptance::new(Acceptance::CNI, bounded(&cni, TEXT_LENGTH_MAX)));
     }
     settings
 }
@@ -308,9 +312,9 @@ pub(crate) fn unknown_changes(
 /// Creates a change, with its texts shortened to the limits of the CRD.
 pub(crate) fn change(setting: &str, value: &str, current: Option<&str>) -> RiskyChange {
     RiskyChange {
-        setting: bounded(setting, 512),
-        value: bounded(value, 512),
-        current: current.map(|current| bounded(current, 512)),
+        setting: bounded(setting, TEXT_LENGTH_MAX),
+        value: bounded(value, TEXT_LENGTH_MAX),
+        current: current.map(|current| bounded(current, TEXT_LENGTH_MAX)),
     }
 }
 
@@ -373,8 +377,8 @@ pub(crate) fn is_of_network_or_api_server(path: &str) -> bool {
 /// Returns the changes of the network and of the API server with their full values, as input for a
 /// digest. If the list of differences is cut off, the whole configuration is the input instead.
 fn exact_changes(current: &Config, rendered: &Config, concealed: &Concealed) -> Vec<Difference> {
-    let mut exact = concealed.clone().for_digest().diff(current, rendered);
-    if exact.len() >= DIFFERENCES_MAX {
+    let mut full_differences = concealed.clone().for_digest().diff(current, rendered);
+    if full_differences.len() >= DIFFERENCES_MAX {
         return vec![Difference {
             path: String::new(),
             current: None,
@@ -382,8 +386,8 @@ fn exact_changes(current: &Config, rendered: &Config, concealed: &Concealed) -> 
             effect: Effect::Reboot,
         }];
     }
-    exact.retain(|difference| is_of_network(difference) || is_of_api_server(difference));
-    exact
+    full_differences.retain(|difference| is_of_network(difference) || is_of_api_server(difference));
+    full_differences
 }
 
 fn is_of_network(difference: &Difference) -> bool {

@@ -7,7 +7,8 @@ use ichor_machineconfig::Part;
 use k8s_openapi::jiff::Timestamp;
 use std::collections::BTreeSet;
 
-/// A change and its verdict. The default is the record of a machine at rest.
+/// A machine's last change and the verdict on it. The default, with all fields empty, means that
+/// the machine has no unproven or failed change.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Record {
     /// The field `status.unprovenChange`.

@@ -14,9 +14,15 @@ use kube::ResourceExt as _;
 use std::sync::PoisonError;
 use std::time::Duration;
 
+/// Checks whether the machine must wait for its turn. Also notes in memory that the machine wants
+/// this turn, and wakes the machines that must get the change first.
+///
 /// Returns `None` if the machine may change now. Otherwise, returns how long ago the machine that
-/// it waits for began its change, or zero if that machine has yet to begin. `state` identifies the
-/// comparison that found the change.
+/// it waits for began its change. The duration is zero if it only lets other machines go first, and
+/// those have not begun yet.
+///
+/// `state` identifies the inputs of the comparison that found the change. A different `state`
+/// starts a new wait, for which the other machines must decide again.
 pub fn check_wait(
     process: &impl Process,
     machine: &TalosMachine,
@@ -34,6 +40,9 @@ pub fn check_wait(
         .memory()
         .machines
         .with_or_default(uid(machine), |known| {
+            // `known.waits` is the turn that the machine asked for in an earlier call. Keep its
+            // epoch while the inputs are the same, so that the decisions which other machines have
+            // made since then still count.
             let since = known
                 .waits
                 .take()
@@ -127,8 +136,9 @@ pub fn with_rollout<T>(
     result
 }
 
-/// Wakes the machines that must get the change first, including those that may have to but have not
-/// decided since `epoch`. Returns whether there are any.
+/// Wakes the machines that must get the change before `machine`. A machine that has not decided
+/// since `epoch` may still need the change, so it is woken too if it would go first. Returns
+/// whether any machine was woken.
 fn wake_predecessors(
     process: &impl Process,
     machine: &TalosMachine,

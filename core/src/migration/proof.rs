@@ -2,6 +2,9 @@
 //!
 //! Each machine is rendered twice: under the old contract with the old patches, and under the new
 //! contract with the rewritten patches. The settings of both configurations are then compared.
+//!
+//! A patch is either a TalosConfigPatch or a *plain file*: a patch file as talosctl takes it, which
+//! does not say which machines get it.
 
 use super::effective::{AUTOMATIC_NAME, BY_ADDRESS, ISSUER, Settings, differing_names, settings};
 use super::omitted;
@@ -70,7 +73,7 @@ pub(super) struct Failure {
 
 /// Renders the machines of a cluster.
 pub(super) struct Prover {
-    /// The cluster under the old contract, and under the new contract.
+    /// The cluster under the old contract at index 0, and under the new contract at index 1.
     clusters: [TalosCluster; 2],
     secrets: Secrets,
     has_machines: bool,
@@ -96,7 +99,7 @@ pub(super) fn groups(machines: &[TalosMachine]) -> Vec<Group<'_>> {
 pub(super) fn similarity_key(machine: &TalosMachine) -> String {
     let spec = &machine.spec;
     let has_selector = spec.install.as_ref().map(|install| install.disk.is_none());
-    let optional = (
+    let optional_fields_in_use = (
         spec.hostname.is_some(),
         spec.network
             .as_ref()
@@ -108,7 +111,7 @@ pub(super) fn similarity_key(machine: &TalosMachine) -> String {
         spec.role,
         labels,
         spec.taints,
-        optional,
+        optional_fields_in_use,
         machine.kubernetes_version()
     ])
     .to_string()
@@ -130,13 +133,15 @@ pub(super) fn indices_for_machine(pairs: &[Pair], machine: &TalosMachine) -> Vec
 /// Returns the combinations of machines and patches to prove.
 ///
 /// Similar machines with the same patches are proved once. An example machine stands in for a role
-/// without machines, and for a patch that targets no machine. It is unknown which plain files are
-/// used together, so each of them is also proved alone.
+/// without machines, and for a patch that targets no machine.
+///
+/// `are_plain_files` says that the patches are files for talosctl, not TalosConfigPatches. It is
+/// unknown which such files are used together, so each of them is also proved alone.
 pub(super) fn cases<'m>(
     machines: &'m [TalosMachine],
     examples: &'m [TalosMachine],
     pairs: &[Pair],
-    is_plain: bool,
+    are_plain_files: bool,
 ) -> Vec<Case<'m>> {
     let mut cases = Vec::new();
     let mut seen = HashSet::new();
@@ -159,7 +164,7 @@ pub(super) fn cases<'m>(
         // The patches that accompany a patch which is proved alone. For plain files, these are only
         // the patches that the migration adds.
         let mut common = all.clone();
-        common.retain(|index| !is_plain || pairs[*index].before.is_none());
+        common.retain(|index| !are_plain_files || pairs[*index].before.is_none());
         for (index, pair) in pairs.iter().enumerate() {
             let role = pair.target.as_ref().and_then(|target| target.role);
             let is_unproved =

@@ -48,7 +48,8 @@ impl<F> RequestPlan<F> {
     }
 }
 
-/// Reports why no machine can make its next step.
+/// Reports why no machine can make its next step. A wait becomes a failure if it has lasted so long
+/// that the user's consent to the operation has expired [consent-expires].
 pub fn halted(facts: &OperationFacts, halt: Halt, settings: &Settings) -> Report {
     facts.draft().report_halt(facts.limited(halt), settings)
 }
@@ -99,8 +100,9 @@ pub fn conclude<F>(
             *draft.machine(&name) = entry;
         }
     }
-    // A failed pull is not retried while other machines of the batch are in progress. Its checks
-    // may be stale by the time that one of them finishes, so the machine starts over.
+    // A machine whose image pull has failed waits for the other machines of its batch before it
+    // tries again. When one of those finishes, the checks that the waiting machine passed before
+    // its pull may be stale. So `restart_steps` sends each such machine back to its first step.
     if has_finished_a_machine {
         draft.machines().iter_mut().for_each(pull::restart_steps);
     }
@@ -113,8 +115,9 @@ pub fn conclude<F>(
         .into_iter()
         .min_by_key(|halt| matches!(halt, Halt::Wait(_)));
     let report = match (delays.into_iter().min(), first_halt) {
-        // The consent cannot expire during a clean-up: the machine was already stopped, and the
-        // clean-up has its own time limit.
+        // `facts.limited` turns a long wait into a failure, because the user's consent to the
+        // operation expires [consent-expires]. A clean-up is exempt: the machine was already
+        // stopped, and the clean-up has its own time limit.
         (None, Some(halt)) if is_cleaning => draft.report_halt(halt, settings),
         (None, Some(halt)) => draft.report_halt(facts.limited(halt), settings),
         (delay, _) => report_progress(facts, draft, Next::After(delay.unwrap_or(settings.watch))),
@@ -150,7 +153,7 @@ fn note_halt(entry: &mut MachineOperationStatus, halt: Halt) -> Halt {
         return Halt::Fail(text);
     };
     // Once a request is recorded, the message of the entry becomes part of the operation's result.
-    // A passing wait must not overwrite it.
+    // A temporary wait must not overwrite it.
     if entry.recorded_at.is_some() {
         entry.message = before;
     }

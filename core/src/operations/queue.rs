@@ -29,8 +29,11 @@ pub fn is_scheduled(operation: &TalosOperation) -> bool {
     matches!(waiting_reason(operation), Some(OUTSIDE_WINDOW | QUEUED))
 }
 
-/// Returns a wait if an older rollout has to run before this operation. An older rollout is ignored
-/// if it has failed, or if it waits for anything but a window, another rollout or a snapshot.
+/// Returns a wait if this operation must queue behind an older rollout of its cluster. Only an
+/// operation to which maintenance windows apply is queued.
+///
+/// The older rollout counts only if it will continue without a person: it is running, or it waits
+/// for a maintenance window, another rollout or an etcd snapshot.
 pub fn older_rollout<'a>(
     facts: &OperationFacts,
     others: impl Iterator<Item = &'a TalosOperation>,

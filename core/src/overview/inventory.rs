@@ -217,6 +217,7 @@ impl Inventory {
             let [(only, _)] = control_planes[..] else {
                 return false;
             };
+            // The item of an operation has exactly one name, so `names.concat()` is that name.
             let activities = self.activities.get(&item.names.concat());
             item.kind == OPERATION
                 && item.assessment.word == Level::InProgress.word()
@@ -245,7 +246,8 @@ impl Inventory {
         };
         let mut state = self.assess(name, machine, now);
         // A degraded machine keeps the level `Working`, so it gets no item of its own. The warning
-        // is listed in an item of its cluster.
+        // is listed in an item of its cluster. `called` changes only the word that is displayed for
+        // the state, here to the word of the level `Waiting`.
         if state.level == Level::Working
             && state.reason == READY
             && let Some(warning) = self.degradation(machine)

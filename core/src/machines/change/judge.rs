@@ -1,6 +1,14 @@
 //! Decides, after each reading of a machine, whether its last change is proven, has failed, or is
 //! still open. The result is a new [`Record`] for the machine's status. If the reading lacks the
 //! information to decide, the change keeps its state.
+//!
+//! The comments use these terms:
+//!
+//! - A *try* is a change in Talos's try mode, which Talos takes back unless Ichor confirms it.
+//! - A *trial* is the time after a change or a reboot in which the machine must stay ready.
+//! - A *hold* keeps the parts of a failed change from the other machines.
+//! - A *request* is a TalosOperation or a MachineReclaim that acts on the machine.
+//! - The *objects* are the Kubernetes objects from which the configuration is rendered.
 
 use super::blame::{has_staged_edit, has_stayed_healthy, is_blamed, is_down};
 use super::contact::{Arrival, Contact};
@@ -187,9 +195,12 @@ fn is_proven(last: &LastChange, seen: &Observation<'_>, trial: Trial, settle: Du
     is_as_declared && has_settled
 }
 
-/// Whether the machine of a failed change has stayed healthy with all parts that its objects still
-/// have, and gets the edits of the other parts only at its next boot. That boot may be weeks away,
-/// and the failure would hold harmless parts on all other machines until then.
+/// Whether a machine has recovered from a failed change, although its correction awaits a reboot.
+/// The machine must have stayed healthy with the parts of the change that the objects still
+/// declare.
+///
+/// Such a change counts as proven before the reboot, which may be weeks away. Otherwise, the
+/// failure would keep the harmless parts from all other machines until then.
 fn has_recovered(
     last: &LastChange,
     change: &Unproven,
@@ -221,8 +232,9 @@ fn find_failure(
     let arrival = seen.contact.arrival(Some(change));
     // A staged change has no trial. If its machine has one, that is the trial of an earlier change.
     let fails_own_trial = trial == Trial::Failed && change.staged_on.is_none();
-    // A change that has not arrived breaks nothing. But if only the call of a second edit was lost,
-    // the machine runs the earlier parts of the record, and may fail their trial.
+    // A change that has not reached the machine cannot have broken it. The exception is a record
+    // that covers two edits, of which only the second was lost on its way to Talos. The machine
+    // then runs the first edit, and can fail the trial of that edit.
     if arrival == Arrival::Pending && !fails_own_trial {
         return None;
     }
@@ -240,8 +252,9 @@ fn find_failure(
         return earlier;
     }
     let is_overdue = match trial {
-        // The verdict on a trial does not wait for a request. The request may outlast the time for
-        // which the rollout keeps the other machines back.
+        // A failed trial counts at once, even while a request acts on the machine. The rollout
+        // keeps the other machines back only for a limited time. If the verdict waited for the
+        // request to end, they could get the change first.
         Trial::Failed if fails_own_trial => true,
         Trial::Watched(_) => false,
         Trial::Failed | Trial::Passed => {
@@ -264,9 +277,10 @@ fn is_return_awaited(last: &LastChange, seen: &Observation<'_>) -> bool {
     match seen.awaited {
         Awaited::No => false,
         Awaited::ByRequest => true,
-        // If the machine has booted its change already, the policy is preparing a second reboot for
-        // an edit, and has stopped waiting for the first one. It may yet skip this machine, and
-        // then only a verdict keeps the change from the next one.
+        // The reboot policy is about to reboot the machine, which normally delays the verdict. But
+        // if the machine has already booted its staged change, this reboot is for a later edit. The
+        // policy may still skip the machine and move on, and only a verdict would then keep the
+        // change from the next machine.
         Awaited::BeforePolicyReboot => {
             !(last.was_staged() && seen.contact.arrival(last.unproven()) == Arrival::Arrived)
         }

@@ -25,6 +25,8 @@ pub fn needs_subnets(facts: &Facts) -> bool {
 /// Sets or removes the condition `OutsideSubnets`.
 pub(crate) fn set_subnets_condition(status: &mut TalosMachineStatus, facts: &Facts) {
     let text = match &facts.checks.subnets {
+        // Without a new comparison, the condition stays as it is. The exception is a machine in
+        // maintenance mode (`facts.waiting()`), whose condition the next arm removes.
         None | Some(Subnets::Unread) if facts.waiting().is_none() => return,
         None | Some(Subnets::Unread | Subnets::NoProblemFound) => None,
         Some(Subnets::WithoutAddress(fields)) => {

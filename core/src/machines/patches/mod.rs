@@ -86,7 +86,8 @@ pub fn report_with_secret(
     let version = secret.clone().ok().flatten();
     let stored = patch.status.get_or_insert_default();
     if stored.secret_version != version {
-        // An edited Secret counts like an edited spec.
+        // An edit of the Secret changes the patch, but not its generation. Clear the observed
+        // generation, so that `report` treats the patch as if its spec had been edited.
         stored.secret_version = version;
         stored.observed_generation = None;
     }

@@ -15,11 +15,20 @@ type Warning = (&'static str, String);
 
 /// Sets or removes the condition `UPSWarning`.
 ///
-/// The battery can be judged only on mains. So a warning about it stays as it is while the battery
-/// is in use, or while the UPS does not respond.
+/// The result depends on the UPS:
+///
+/// - If it responds on mains and is not calibrating, all warnings are worked out afresh.
+/// - If it is on battery or calibrating, only its flags can be judged. A warning about them
+///   replaces the condition.
+/// - If it does not respond, nothing can be judged.
+///
+/// Without a new warning in the last two cases, the condition stays as it is, unless its reason is
+/// `DISCHARGING_ON_MAINS` or `CONTRADICTORY_FLAGS`. Such a condition is removed.
 pub(super) fn report(status: &mut TalosClusterStatus, facts: &Facts<'_>, watch: &Watch) {
     let Some(reading) = watch.last else { return };
     let previous_reason = ups_warning(status).map(|warning| warning.reason.as_str());
+    // These two warnings only describe the flags of a reading, so they end as soon as no current
+    // reading shows those flags. The other warnings outlast an outage.
     let was_about_flags = matches!(
         previous_reason,
         Some(reason::DISCHARGING_ON_MAINS | reason::CONTRADICTORY_FLAGS)
@@ -34,9 +43,9 @@ pub(super) fn report(status: &mut TalosClusterStatus, facts: &Facts<'_>, watch: 
             reading.flags,
             Flags::Plain | Flags::Bypassed | Flags::WornOut
         ) {
-            // The warning about the runtime must come first, because the first warning sets the
-            // reason of the condition. The next reading and a new leader learn about the runtime
-            // from that reason.
+            // `splice(..0, …)` inserts the warning about the runtime, if any, at the front, because
+            // the first warning sets the reason of the condition. The next reading and a new leader
+            // learn from that reason that the runtime was too short.
             let was_short = previous_reason == Some(reason::RUNTIME_TOO_SHORT);
             warnings.splice(..0, runtime_warning(reading, facts, watch, was_short));
         }

@@ -116,10 +116,12 @@ impl Preset {
         }
     }
 
-    /// Returns the problems of an object. `check` is the compiled form of this preset.
+    /// Returns a message for each problem of a storage object that this preset checks. `check` is
+    /// the compiled form of this preset.
     ///
-    /// `returned_at` is the time at which the last machine returned. An older status cannot show
-    /// what that machine's absence has done to the storage, so it counts as a problem, too.
+    /// `returned_at` is the time at which a machine last came back from being down. If the object's
+    /// status was checked before that time, it may not show the effect of that downtime on the
+    /// storage. Such a stale status counts as a problem, too.
     pub fn problems(
         &self,
         check: &Check<'_>,

@@ -49,8 +49,8 @@ pub fn always_drains(version: &str) -> bool {
     Minor::of(version).is_some_and(|minor| minor < FIRST_WITH_LIFECYCLE_API)
 }
 
-/// The Talos that a machine runs and has installed, and the Talos that it must run after the
-/// upgrade.
+/// The software of a machine during a Talos upgrade: the version and image that it runs now, any
+/// installation requested since its boot, and the goal of the upgrade.
 pub(in crate::operations::steps) struct Software {
     /// What the machine must run after the upgrade.
     pub(super) goal: Upgrade,

@@ -84,8 +84,11 @@ pub trait ClusterReader<F>: Sync {
     async fn keychain(&self, rotation: &CaRotation)
     -> Result<Box<dyn Keychain<F> + '_>, StepError>;
 
-    /// Reads which namespaces do not yet give the CA `certificate` to new Pods, and which network
-    /// workloads already have `restarted_at` in their restart annotation.
+    /// Reads the facts that decide which network Pods to restart in a CA rotation:
+    ///
+    /// - the namespaces whose ConfigMap `kube-root-ca.crt` still lacks the CA `certificate`;
+    /// - the network workloads, and whether each has been restarted already, which is the case if
+    ///   its restart annotation has the time `restarted_at`.
     async fn network_workloads(
         &self,
         certificate: &str,
