@@ -253,7 +253,10 @@ pub fn cluster_settings(config: &Config) -> Vec<Acceptance> {
         ));
     }
     if let Some(cni) = cni(config) {
-        settings.push(Acceptance::new(Acceptance::CNI, bounded(&cni, TEXT_LENGTH_MAX)));
+        settings.push(Acceptance::new(
+            Acceptance::CNI,
+            bounded(&cni, TEXT_LENGTH_MAX),
+        ));
     }
     settings
 }
