@@ -74,8 +74,8 @@ impl Commits {
     /// of a Secret counts from the moment when the new text is first read.
     pub fn note_secret_text(&self, patch: &TalosConfigPatch) {
         let text = digest(&patch.spec.patch);
-        // Note the edit while `secret_digests` is locked. Otherwise a concurrent reader could find the new
-        // text already known, and go on without waiting for the edit.
+        // Note the edit while `secret_digests` is locked. Otherwise a concurrent reader could find
+        // the new text already known, and go on without waiting for the edit.
         self.secret_digests
             .with_or_default(&patch.name_any(), |known| {
                 if std::mem::replace(known, text) != text {

@@ -351,8 +351,9 @@ fn secret_read_error(patch: &TalosConfigPatch, error: &kube::Error) -> String {
     )
 }
 
-/// Returns the objects that match `applies_to_machine`, sorted by name so that they always render the same
-/// configuration. Fails if one of them cannot be decoded, because its content is then unknown.
+/// Returns the objects that match `applies_to_machine`, sorted by name so that they always render
+/// the same configuration. Fails if one of them cannot be decoded, because its content is then
+/// unknown.
 fn applicable<K: Kind>(
     all: &[Arc<Parsed<K>>],
     applies_to_machine: impl Fn(&K) -> bool,

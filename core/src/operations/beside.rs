@@ -86,8 +86,8 @@ pub fn pending_control_plane_task<'a>(
 
 /// Returns a wait if another control plane must first stay healthy with its last change.
 ///
-/// `task` comes from [`pending_control_plane_task`]. The caller must read `control_planes` from the API server after
-/// it has read the operation.
+/// `task` comes from [`pending_control_plane_task`]. The caller must read `control_planes` from the
+/// API server after it has read the operation.
 pub fn awaited_change<'a>(
     task: &Task,
     control_planes: impl IntoIterator<Item = &'a TalosMachine>,

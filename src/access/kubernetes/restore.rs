@@ -36,9 +36,9 @@ struct ObjectId {
 }
 
 impl Nodes {
-    /// Tells each Ichor in the cluster that etcd was restored, by writing the Lease [`MARK_LEASE`] into
-    /// its namespace. Then deletes the controller's Pods, because a controller reads this Lease
-    /// only when it becomes the leader.
+    /// Tells each Ichor in the cluster that etcd was restored, by writing the Lease [`MARK_LEASE`]
+    /// into its namespace. Then deletes the controller's Pods, because a controller reads this
+    /// Lease only when it becomes the leader.
     pub async fn mark_restore(&self) -> Result<(), AccessRefused> {
         let by_name = ListParams::default().fields("metadata.name=ichor-controller");
         let leaders = self

@@ -132,8 +132,8 @@ pub fn encrypt(content: &[u8], recipients: &[String]) -> Result<Vec<u8>> {
     Ok(encrypted.finish()?)
 }
 
-/// A blocking writer for a multipart upload. A write waits until fewer than [`CONCURRENT_UPLOADS`] parts are
-/// in flight, which bounds the memory.
+/// A blocking writer for a multipart upload. A write waits until fewer than [`CONCURRENT_UPLOADS`]
+/// parts are in flight, which bounds the memory.
 struct Upload {
     parts: WriteMultipart,
     store: Store,

@@ -168,8 +168,8 @@ pub(super) async fn read_links(connection: &Connection) -> Result<Vec<Link>, Tal
     Ok(links.collect())
 }
 
-/// Reads which controllers fail. If a controller has just restarted, waits for [`RESTART_GRACE`] and
-/// reads the log again, to see whether it fails once more.
+/// Reads which controllers fail. If a controller has just restarted, waits for [`RESTART_GRACE`]
+/// and reads the log again, to see whether it fails once more.
 async fn failed_controllers(connection: &Connection) -> Result<Vec<Failed>, TalosError> {
     let mut events = read_events(connection).await?;
     if controllers::has_restart(&events) {

@@ -64,8 +64,8 @@ impl Defragmenter {
         connection.etcd_snapshot(parts).await.map_err(to_anyhow)
     }
 
-    /// Defragments a member. With `forfeits_leadership`, the member first hands over its leadership. A failed
-    /// handover is ignored, because it only costs an election.
+    /// Defragments a member. With `forfeits_leadership`, the member first hands over its
+    /// leadership. A failed handover is ignored, because it only costs an election.
     pub async fn defragment(&self, name: &str, forfeits_leadership: bool) -> Result<()> {
         let connection = self.connection(name)?;
         if forfeits_leadership {

@@ -38,8 +38,8 @@ impl DisruptionLocks {
         }
     }
 
-    /// Lets the request `successor` take over `machine` from a deleted reboot, and releases the lock of
-    /// that reboot. `successor` must affect no other machine.
+    /// Lets the request `successor` take over `machine` from a deleted reboot, and releases the
+    /// lock of that reboot. `successor` must affect no other machine.
     pub async fn take_over(&self, machine: &str, successor: &Purpose) {
         let lease = self
             .abandoned()
@@ -54,8 +54,8 @@ impl DisruptionLocks {
         }
     }
 
-    /// Notes that the request `successor` has ended. If it had taken over a machine, the deleted reboot
-    /// of that machine no longer blocks other requests.
+    /// Notes that the request `successor` has ended. If it had taken over a machine, the deleted
+    /// reboot of that machine no longer blocks other requests.
     pub fn end_takeover(&self, successor: &Purpose) {
         self.abandoned()
             .retain(|_, reboot| reboot.successor.as_ref() != Some(successor));

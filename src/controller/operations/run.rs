@@ -207,8 +207,8 @@ async fn acquire_lock(
 }
 
 /// Runs the steps of all tasks concurrently. Once a step is ready to send a call, the other steps
-/// have [`SLOW_STEP_TIMEOUT`] to finish. A step that takes longer is dropped, and runs again in a later
-/// reconcile.
+/// have [`SLOW_STEP_TIMEOUT`] to finish. A step that takes longer is dropped, and runs again in a
+/// later reconcile.
 async fn run_steps(
     context: &Context,
     operation: &TalosOperation,

@@ -78,7 +78,8 @@ pub(super) fn lost_in_spec(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
 }
 
 /// Warns if a control plane departs while the endpoint is a DNS name, because Ichor cannot see
-/// where the name points. If it is the name of the machine itself, [`lost_in_spec`] covers the case.
+/// where the name points. If it is the name of the machine itself, [`lost_in_spec`] covers the
+/// case.
 pub(super) fn dns_name_unchecked(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
     let endpoint = &facts.cluster.spec.endpoint;
     let (Some(departure), Some(record)) = (facts.departure(), dns_name(endpoint)) else {

@@ -534,8 +534,8 @@ impl Recovery {
 }
 
 impl State {
-    /// Fails unless this restore is unfinished, and `request` asks for the same restore. `arguments`
-    /// is the request in the form of [`Self::request`].
+    /// Fails unless this restore is unfinished, and `request` asks for the same restore.
+    /// `arguments` is the request in the form of [`Self::request`].
     fn check_continued_by(
         &self,
         request: &Request,

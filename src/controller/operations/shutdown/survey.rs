@@ -104,8 +104,8 @@ async fn acquire_lock(
     lock.map(Some).map_err(to_failure)
 }
 
-/// Reads one machine within the time limit of `read_limit`. If `read_limit` allows it, a failed read is
-/// retried during the first half of that time.
+/// Reads one machine within the time limit of `read_limit`. If `read_limit` allows it, a failed
+/// read is retried during the first half of that time.
 async fn read_machine(
     context: &Context,
     facts: &OperationFacts,

@@ -83,7 +83,8 @@ pub(super) fn needs_patch_permission(facts: &Facts) -> bool {
     facts.spec().is_some() && job_inputs(facts.spec()) != job_inputs(facts.old())
 }
 
-/// Rejects a request for which [`needs_patch_permission`] is true if the caller may not create patches.
+/// Rejects a request for which [`needs_patch_permission`] is true if the caller may not create
+/// patches.
 pub(super) fn caller_may_patch(snapshot: &Snapshot) -> Vec<FieldError> {
     if !snapshot.findings.lacks_patch_permission {
         return Vec::new();
