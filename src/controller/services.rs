@@ -19,6 +19,17 @@ use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
+/// A health check of a cluster that has failed. The result is cached for a short time.
+#[derive(Clone, Debug)]
+pub struct FailedCheck {
+    /// When the check failed.
+    pub checked_at: Instant,
+    /// The generation of the cluster that was checked.
+    pub generation: Option<i64>,
+    /// What an operation reports while it waits for the check to pass.
+    pub wait: Wait,
+}
+
 /// Services that all reconcilers share.
 #[derive(Debug)]
 pub struct Services {
@@ -42,8 +53,8 @@ pub struct Services {
     pub cluster_objects: Api<TalosCluster>,
     /// Measures for how long machines have not answered, by request and machine.
     pub silences: FirstSeen,
-    /// The last failed health check of each cluster, with its time and the generation of the cluster.
-    pub failed_checks: Memory<(Instant, Option<i64>, Wait)>,
+    /// The last failed health check of each cluster, by the UID of the cluster.
+    pub failed_checks: Memory<FailedCheck>,
     /// What this process has read from the UPS of each cluster, by the name of the cluster.
     pub power: Memory<Watch>,
     /// Whether the taints of a rollout were attempted, for each cluster.

@@ -46,7 +46,8 @@ impl Problem {
 pub fn report(
     status: &mut TalosEtcdBackupStatus,
     backup: &TalosEtcdBackup,
-    (problem, is_inside): (Option<Problem>, bool),
+    problem: Option<Problem>,
+    is_inside: bool,
     recheck: Duration,
     now: Timestamp,
 ) -> Next {

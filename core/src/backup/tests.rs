@@ -247,7 +247,8 @@ fn reported(
     let next = report(
         &mut status,
         &backup(spec, &json!({})),
-        (problem, false),
+        problem,
+        false,
         RECHECK,
         at(now),
     );
@@ -519,7 +520,7 @@ fn listed(mut backup: TalosEtcdBackup, location: &str, names: &str, now: &str) -
     };
     let mut status = backup.status.clone().unwrap_or_default();
     apply_listing(&mut status, &backup, listing, at(now));
-    report(&mut status, &backup, (None, false), RECHECK, at(now));
+    report(&mut status, &backup, None, false, RECHECK, at(now));
     backup.status = Some(status);
     backup
 }
@@ -642,7 +643,8 @@ fn only_an_attempt_that_has_read_etcd_is_repeated_late() {
         let next = report(
             &mut status,
             &daily,
-            (Some(problem), false),
+            Some(problem),
+            false,
             RECHECK,
             at("03-02T12:00"),
         );

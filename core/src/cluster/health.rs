@@ -1,18 +1,13 @@
 //! Reports in the status of a cluster how many of its machines are healthy, and which versions they
 //! run.
 
-use super::versions::{VERSIONS_MAX, versions};
+use super::versions::{ReportedVersions, VERSIONS_MAX, versions};
 use crate::common::text::listed;
 use crate::talos::membership::health;
 use ichor_crds::conditions::{HEALTHY, health as reason};
 use ichor_crds::{TalosCluster, TalosClusterStatus, TalosMachine, condition};
 use k8s_openapi::jiff::Timestamp;
 use std::collections::BTreeSet;
-
-/// Position of the Talos version in the result of [`versions()`].
-const TALOS: usize = 0;
-/// Position of the Kubernetes version in the result of [`versions()`].
-const KUBERNETES: usize = 1;
 
 /// Returns whether an approved machine is healthy; `None` if that is not known.
 fn is_healthy(machine: &TalosMachine) -> Option<bool> {
@@ -37,8 +32,8 @@ pub fn add_health(
         .copied()
         .filter(|machine| machine.is_approved())
         .collect();
-    status.running_talos = running_versions(&approved, TALOS);
-    status.running_kubernetes = running_versions(&approved, KUBERNETES);
+    status.running_talos = running_versions(&approved, |reported| reported.talos);
+    status.running_kubernetes = running_versions(&approved, |reported| reported.kubernetes);
 
     let unhealthy = labels_with_health(&approved, Some(false));
     let unread = labels_with_health(&approved, None);
@@ -77,11 +72,14 @@ pub fn add_health(
     }
 }
 
-/// Lists the distinct versions of [`TALOS`] or [`KUBERNETES`] that the machines run.
-fn running_versions(machines: &[&TalosMachine], product: usize) -> Option<String> {
+/// Lists the distinct versions that the machines run. `select` chooses Talos or Kubernetes.
+fn running_versions(
+    machines: &[&TalosMachine],
+    select: fn(ReportedVersions<'_>) -> Option<&str>,
+) -> Option<String> {
     let distinct: BTreeSet<&str> = machines
         .iter()
-        .filter_map(|machine| versions(machine)[product])
+        .filter_map(|machine| select(versions(machine)))
         .collect();
     let shown: Vec<&str> = distinct.into_iter().take(VERSIONS_MAX).collect();
     (!shown.is_empty()).then(|| shown.join(","))

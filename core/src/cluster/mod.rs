@@ -40,6 +40,6 @@ pub use health::{add_health, affects_health};
 pub use status::{
     Secrets, deleted_restore, mains_power, notices, report, unmanaged_nodes, ups_warning,
 };
-pub use versions::{add_versions, declares_versions, versions};
+pub use versions::{ReportedVersions, add_versions, declares_versions, versions};
 
 pub use crate::config::reach::runs_ichor;

@@ -53,20 +53,31 @@ fn other_images(images: &[OtherImage<'_>]) -> Option<String> {
     })
 }
 
-/// Returns what a machine reports that has joined its cluster: its versions of Talos and Kubernetes, and how its installer image differs from that
-/// of the specs.
-pub fn versions(machine: &TalosMachine) -> [Option<&str>; 3] {
+/// What the status of a machine says about the software that the machine runs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ReportedVersions<'a> {
+    /// The version of Talos.
+    pub talos: Option<&'a str>,
+    /// The version of Kubernetes, without the suffix of an image variant.
+    pub kubernetes: Option<&'a str>,
+    /// How the machine's installer image differs from the image that the specs ask for.
+    pub image_difference: Option<&'a str>,
+}
+
+/// Returns the versions that a machine reports. All fields are `None` until the machine has joined
+/// its cluster.
+pub fn versions(machine: &TalosMachine) -> ReportedVersions<'_> {
     let status = machine.status.as_ref();
     let Some(status) = status.filter(|status| status.node_name.is_some()) else {
-        return [None; 3];
+        return ReportedVersions::default();
     };
     let mut conditions = status.conditions.iter();
     let image = conditions.find(|one| one.type_ == VERSIONS_DIFFER);
-    [
-        status.talos_version.as_deref(),
-        status.kubernetes_version.as_deref().map(without_variant),
-        image.map(|image| image.message.as_str()),
-    ]
+    ReportedVersions {
+        talos: status.talos_version.as_deref(),
+        kubernetes: status.kubernetes_version.as_deref().map(without_variant),
+        image_difference: image.map(|image| image.message.as_str()),
+    }
 }
 
 /// Whether machines are compared with the versions and the image in the spec: Ichor configures or upgrades them.
@@ -89,16 +100,16 @@ pub fn add_versions<'a>(
     let (mut talos, mut kubernetes) = (Running::new(), Running::new());
     let mut images: Vec<OtherImage<'_>> = Vec::new();
     for machine in machines.filter(|machine| machine.is_approved()) {
-        let [talos_version, kubernetes_version, image] = versions(machine);
+        let reported = versions(machine);
         let name = machine.hostname().or(machine.metadata.name.as_deref());
         let name = name.unwrap_or_default();
-        if let Some(version) = talos_version {
+        if let Some(version) = reported.talos {
             talos.entry(version).or_default().insert(name);
         }
-        if let Some(version) = kubernetes_version {
+        if let Some(version) = reported.kubernetes {
             kubernetes.entry(version).or_default().insert(name);
         }
-        images.extend(image.map(|report| OtherImage {
+        images.extend(reported.image_difference.map(|report| OtherImage {
             name,
             report,
             lacks: lacked_parts(cluster, machine).unwrap_or_default(),

@@ -139,7 +139,10 @@ impl Predictor {
         if effect(&update.differences) == Effect::Reboot && risks_only_kubelet(&facts, &update) {
             change.warnings.push(UNTRIED_KUBELET_WARNING.to_owned());
         }
-        let (holds, is_automatic) = expected::update_holds(facts, update);
+        let expected::ExpectedUpdate {
+            holds,
+            is_reboot_automatic: is_automatic,
+        } = expected::update_holds(facts, update);
         let unaccepted: Vec<_> = holds
             .iter()
             .flat_map(|hold| &hold.awaits)

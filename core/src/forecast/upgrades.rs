@@ -158,13 +158,13 @@ impl<'a> Upgrades<'a> {
         // If only the new schematic is known here, the needed acceptances cannot be predicted. The
         // controller will compare it with the schematic that the machine reports.
         if upgrade.automatic && (image_change.old.is_some() || image_change.new.is_none()) {
-            let (entries, _) = preflight::consent(&preflight::image_change_findings(
+            let entries = preflight::consent(&preflight::image_change_findings(
                 &image_change,
                 &installer,
                 running,
                 true,
             ));
-            change.accept.extend(entries);
+            change.accept.extend(entries.accept);
         }
         if image_change.old.is_none() {
             let parts = image_change.new.iter().flat_map(image::Schematic::parts);

@@ -64,6 +64,7 @@ pub use notices::{deletion, notices};
 pub use record::answered;
 pub use removal::{with_new_address, with_removal_condition, without_removal_condition};
 pub use rules::wait_for_pause;
+pub(crate) use status::PAUSE_REASONS;
 pub use status::was_not_asked;
 pub use transition::{has_had_effect, has_installed, needs_lock, only_reboot, outstanding_calls};
 pub use withdrawal::was_withdrawn;

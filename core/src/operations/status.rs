@@ -18,6 +18,8 @@ use ichor_crds::{
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 
+/// The reasons with which an operation waits because its cluster or its machine is paused.
+pub(crate) const PAUSE_REASONS: [&str; 2] = [reason::CLUSTER_PAUSED, reason::MACHINE_PAUSED];
 /// Maximum length of the failure reason in the CRD.
 const FAILURE_MAX: usize = 2048;
 
@@ -182,7 +184,7 @@ impl Draft {
         }
         // A wait for a window, a shutdown or the end of a pause does not count towards the limit
         // of a step.
-        let is_paused = [reason::CLUSTER_PAUSED, reason::MACHINE_PAUSED].contains(&wait.cause);
+        let is_paused = PAUSE_REASONS.contains(&wait.cause);
         for machine in &mut self.status.machines {
             let restarts =
                 self.is_rollout || is_paused || machine.step.as_deref() == Some(Step::Join.id());

@@ -6,8 +6,8 @@ use crate::operations::preflight::{losses, unaccepted, unconfirmed_claims};
 use crate::operations::queue::{is_scheduled, waiting_reason};
 use crate::operations::shutdown::is_incomplete;
 use crate::operations::steps::pull;
-use crate::operations::{Request, manual_action, was_withdrawn};
-use ichor_crds::conditions::operation::{CLUSTER_PAUSED, COMPLETED, MACHINE_PAUSED};
+use crate::operations::{PAUSE_REASONS, Request, manual_action, was_withdrawn};
+use ichor_crds::conditions::operation::COMPLETED;
 use ichor_crds::conditions::{COMPLETE, PULL_KEEPS_FAILING, SHUTDOWN, WAITING};
 use ichor_crds::{OperationPhase, RETRY, TalosOperation, YES, is_copied};
 use kube::ResourceExt as _;
@@ -97,7 +97,7 @@ pub fn outside_pause(operation: &TalosOperation) -> Option<Impasse<'_>> {
     if failure(operation).is_some() {
         return None;
     }
-    impasse(operation).filter(|impasse| [CLUSTER_PAUSED, MACHINE_PAUSED].contains(&impasse.reason))
+    impasse(operation).filter(|impasse| PAUSE_REASONS.contains(&impasse.reason))
 }
 
 /// Whether a reboot or an upgrade of Talos has found no machine to work on.

@@ -24,6 +24,15 @@ pub struct Source {
     connection: Connection,
 }
 
+/// The versions that the source of a snapshot runs.
+#[derive(Debug)]
+pub struct SourceVersions {
+    /// The version of Talos, if it is known.
+    pub talos: Option<String>,
+    /// The version of Kubernetes, if it is known.
+    pub kubernetes: Option<String>,
+}
+
 impl Machines {
     /// Finds the leader of etcd, or else another healthy member.
     pub async fn snapshot_source(&self, cluster: &Managed) -> Result<Source, ReadError> {
@@ -84,7 +93,7 @@ impl Source {
 
     /// Returns the versions of Talos and Kubernetes from the machine's status. A version that the
     /// status lacks, as it does right after an adoption, is read from the machine.
-    pub async fn versions(&self) -> (Option<String>, Option<String>) {
+    pub async fn versions(&self) -> SourceVersions {
         let status = self.machine.status.clone().unwrap_or_default();
         let mut talos = status.talos_version;
         let mut kubernetes = status.kubernetes_version;
@@ -96,6 +105,6 @@ impl Source {
             let text = self.connection.configuration().await.ok().flatten();
             kubernetes = text.and_then(|text| configuration(&text, None).kubernetes_version);
         }
-        (talos, kubernetes)
+        SourceVersions { talos, kubernetes }
     }
 }

@@ -8,12 +8,10 @@ use ichor_core::MachineExt as _;
 use ichor_core::cluster::skew::Running;
 use ichor_core::common::text::listed;
 use ichor_core::config::breaking::release_notes;
-use ichor_core::operations::preflight::{self, Facts, Hold};
+use ichor_core::operations::preflight::{self, ConsentEntries, Facts, Hold};
 use ichor_core::operations::steps::Step;
 use ichor_core::operations::{Batch, Kind, Procedure, Request};
-use ichor_crds::{
-    Acceptance, ManifestObject, ManifestState, TalosMachine, TalosOperation, TalosOperationSpec,
-};
+use ichor_crds::{ManifestObject, ManifestState, TalosMachine, TalosOperation, TalosOperationSpec};
 use kube::Client;
 use std::collections::BTreeMap;
 
@@ -40,7 +38,7 @@ pub struct Preview {
     /// The Kubernetes version that each machine runs, by display name.
     pub kubernetes: BTreeMap<String, String>,
     /// The entries of `spec.accept` and `spec.confirmDataLoss` that confirm the warnings.
-    consent: (Vec<Acceptance>, Vec<String>),
+    consent: ConsentEntries,
 }
 
 /// One machine in an upgrade of Talos.
@@ -71,7 +69,9 @@ impl Preview {
     /// Confirms the findings of this preview in the operation's spec. A user who agrees to the
     /// preview confirms only the findings that it has shown.
     pub fn confirm_in(&self, spec: &mut TalosOperationSpec) {
-        (spec.accept, spec.confirm_data_loss) = self.consent.clone();
+        spec.accept.clone_from(&self.consent.accept);
+        spec.confirm_data_loss
+            .clone_from(&self.consent.confirm_data_loss);
     }
 
     /// Describes the images, the power cycles and the objects. Hidden characters are escaped.

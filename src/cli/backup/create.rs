@@ -5,7 +5,7 @@ use crate::actions::api::cluster::find_cluster;
 use crate::actions::api::object;
 use crate::actions::config::validate::check_object;
 use crate::actions::etcd::backup::{
-    NewBackup, Url, find_backup_or_only, request_snapshot, requested_snapshot,
+    ChosenBucket, NewBackup, Url, find_backup_or_only, request_snapshot, requested_snapshot,
 };
 use crate::actions::text::ichor_command;
 use crate::cli::connect::KubeArgs;
@@ -120,7 +120,11 @@ impl CreateArgs {
         );
         let new_backup = NewBackup {
             cluster: cluster.to_owned(),
-            bucket: self.to.clone().zip(self.credentials_secret.clone()),
+            bucket: self
+                .to
+                .clone()
+                .zip(self.credentials_secret.clone())
+                .map(|(url, secret)| ChosenBucket { url, secret }),
             region: crate::cli::snapshot_flags::region(self.region.as_deref()),
             ca_bundle,
             claim: self.claim.clone(),

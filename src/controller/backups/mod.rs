@@ -176,7 +176,8 @@ impl Backups {
         let next = backup::report(
             &mut status,
             &backup,
-            (problem, is_store_in_cluster),
+            problem,
+            is_store_in_cluster,
             self.services.recheck,
             clock::now(),
         );

@@ -44,7 +44,7 @@ impl Backups {
                 .write(&objects_file_name(name), encrypt(&objects, recipients)?)
                 .await?;
         }
-        let (talos_version, kubernetes_version) = source.versions().await;
+        let versions = source.versions().await;
         let impact = self
             .services
             .machines
@@ -61,8 +61,8 @@ impl Backups {
             encrypted: recipients.is_some(),
             cluster_id: Some(owner.cluster_id),
             encryption_key_hash: Keys::of_bundle(&secrets).encryption_hash(),
-            talos_version,
-            kubernetes_version,
+            talos_version: versions.talos,
+            kubernetes_version: versions.kubernetes,
         };
         let record = Record {
             snapshot,

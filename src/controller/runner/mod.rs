@@ -18,7 +18,7 @@ pub use send::send;
 use crate::access::store::Packed;
 use crate::access::{Fresh, Managed, Nodes, ReadError};
 use crate::controller::lock::Purpose;
-use crate::controller::services::Services;
+use crate::controller::services::{FailedCheck, Services};
 use crate::controller::sources::SourceReader;
 use crate::runtime::clock;
 use crate::runtime::fence::Fence;
@@ -81,18 +81,23 @@ impl<'a> Runner<'a> {
         }
         let uid = cluster.uid().unwrap_or_default();
         let generation = cluster.metadata.generation;
-        if let Some((checked_at, checked_generation, wait)) = failed_checks.get(&uid)
-            && checked_generation == generation
-            && clock::monotonic() < checked_at + FAILED_CHECK_TTL.min(self.services.recheck)
+        if let Some(cached) = failed_checks.get(&uid)
+            && cached.generation == generation
+            && clock::monotonic() < cached.checked_at + FAILED_CHECK_TTL.min(self.services.recheck)
         {
-            return Some(wait);
+            return Some(cached.wait);
         }
         let Some(wait) = Box::pin(self.services.machines.failed_check(cluster)).await else {
             failed_checks.forget(&uid);
             // The window may have closed while the health checks ran.
             return closed_window();
         };
-        failed_checks.set(uid, (clock::monotonic(), generation, wait.clone()));
+        let failed = FailedCheck {
+            checked_at: clock::monotonic(),
+            generation,
+            wait: wait.clone(),
+        };
+        failed_checks.set(uid, failed);
         Some(wait)
     }
 

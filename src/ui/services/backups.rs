@@ -3,7 +3,7 @@
 use super::fields;
 use crate::actions::api::cluster::find_cluster;
 use crate::actions::api::{gitops, object};
-use crate::actions::etcd::backup::{NewBackup, find_backup, request_snapshot};
+use crate::actions::etcd::backup::{ChosenBucket, NewBackup, find_backup, request_snapshot};
 use crate::ui::dialog::Dialog;
 use crate::ui::error::{failed, invalid};
 use crate::ui::state::Ui;
@@ -76,7 +76,8 @@ fn requested_backup(request: &api::CreateBackupRequest) -> Result<NewBackup, Con
     let mut bucket = None;
     if let Some(url) = fields::non_empty(&request.to) {
         let url = url.parse().map_err(|why| invalid("bucket", why))?;
-        bucket = Some((url, fields::name("Secret", &request.credentials_secret)?));
+        let secret = fields::name("Secret", &request.credentials_secret)?;
+        bucket = Some(ChosenBucket { url, secret });
     }
     let claim = fields::non_empty(&request.claim).map(|claim| fields::name("claim", &claim));
     if bucket.is_some() == claim.is_some() {

@@ -7,8 +7,16 @@ use crate::config::configuration::{Rendered, Update};
 use crate::machines::change::{acceptance, commit};
 use crate::machines::{Comparison, Facts, FirstRender, Hold, Settings, Upkeep};
 
+/// What the reconciler would decide about an update of a machine's configuration.
+pub(crate) struct ExpectedUpdate {
+    /// Everything that would keep the update from the machine.
+    pub(crate) holds: Vec<Hold>,
+    /// Whether the reboot policy would reboot the machine for the update.
+    pub(crate) is_reboot_automatic: bool,
+}
+
 /// Returns the holds of an update, and whether the reboot policy would reboot the machine for it.
-pub(crate) fn update_holds(mut facts: Facts, update: Update) -> (Vec<Hold>, bool) {
+pub(crate) fn update_holds(mut facts: Facts, update: Update) -> ExpectedUpdate {
     let upkeep = Upkeep {
         comparison: Comparison::Update(Box::new(update)),
         state: String::new(),
@@ -24,7 +32,10 @@ pub(crate) fn update_holds(mut facts: Facts, update: Update) -> (Vec<Hold>, bool
         .iter()
         .chain(&RULES_AFTER_DRY_RUN)
         .filter_map(|rule| rule(&facts, &upkeep, &Settings::default()));
-    (holds.collect(), reboot::is_automatic(&facts))
+    ExpectedUpdate {
+        holds: holds.collect(),
+        is_reboot_automatic: reboot::is_automatic(&facts),
+    }
 }
 
 /// Returns the holds of a first configuration that ask for an acceptance.

@@ -137,9 +137,17 @@ pub fn texts(findings: &[Finding]) -> Vec<String> {
     not_checked.chain(texts).collect()
 }
 
-/// Returns the values of `spec.accept` and `spec.confirmDataLoss` with which a person agrees to
-/// these findings.
-pub fn consent(findings: &[Finding]) -> (Vec<Acceptance>, Vec<String>) {
+/// The entries in the spec of an operation with which a person agrees to findings.
+#[derive(Debug, Default)]
+pub struct ConsentEntries {
+    /// The entries of `spec.accept`.
+    pub accept: Vec<Acceptance>,
+    /// The entries of `spec.confirmDataLoss`.
+    pub confirm_data_loss: Vec<String>,
+}
+
+/// Returns the entries with which a person agrees to these findings.
+pub fn consent(findings: &[Finding]) -> ConsentEntries {
     let mut accepted = Vec::new();
     let mut claims = Vec::new();
     for finding in findings {
@@ -154,7 +162,10 @@ pub fn consent(findings: &[Finding]) -> (Vec<Acceptance>, Vec<String>) {
     accepted.truncate(held::FINDINGS_MAX);
     claims.sort_unstable();
     claims.dedup();
-    (accepted, claims)
+    ConsentEntries {
+        accept: accepted,
+        confirm_data_loss: claims,
+    }
 }
 
 impl Finding {

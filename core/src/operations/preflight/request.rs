@@ -177,10 +177,7 @@ fn kubelet_versions(facts: &Facts<'_>) -> Option<String> {
     let running: Vec<_> = facts
         .machines
         .iter()
-        .filter_map(|machine| {
-            let [_, kubernetes, _] = versions(machine);
-            kubernetes
-        })
+        .filter_map(|machine| versions(machine).kubernetes)
         .collect();
     if let Some(newer) = running.iter().find(|kubelet| is_older(version, kubelet)) {
         return Some(format!("this is a downgrade from {newer}"));

@@ -363,7 +363,10 @@ fn the_plan_warns_about_staged_settings_of_the_only_etcd() {
 fn each_check_names_its_objects_and_what_confirms_it() {
     for (row, (case, want, words)) in cases().into_iter().enumerate() {
         let found = case.in_the_plan();
-        let (accepted, claims) = consent(&found);
+        let ConsentEntries {
+            accept: accepted,
+            confirm_data_loss: claims,
+        } = consent(&found);
         let accepted = accepted
             .iter()
             .map(|entry| format!("{}={}", entry.setting, entry.value));
@@ -491,7 +494,7 @@ fn the_spec_of_a_cluster_confirms_only_for_its_policies() {
         if is_by_policy {
             case = case.by_policy();
         }
-        let (entries, _) = consent(&case.in_the_plan());
+        let entries = consent(&case.in_the_plan()).accept;
         if in_cluster {
             case.cluster().accept = entries;
         } else {
@@ -650,7 +653,7 @@ fn a_failing_controller_holds_a_reboot_and_an_upgrade_unless_its_correction_is_s
             ..NextBoot::default()
         };
         case.readings.next_boots = Ok([("a".to_owned(), Ok(boot))].into());
-        let (accepted, _) = consent(&case.in_the_plan());
+        let accepted = consent(&case.in_the_plan()).accept;
         let entry = Acceptance::new(Acceptance::FAILING_CONTROLLER, "a");
         assert_eq!(
             accepted.contains(&entry),
@@ -726,7 +729,7 @@ fn an_unread_log_holds_only_a_machine_that_is_known_not_to_boot() {
         })));
         let findings = case.in_the_plan();
         assert!(texts(&findings)[0].starts_with("not checked (why)"));
-        assert_eq!(!consent(&findings).0.is_empty(), want, "{reason}");
+        assert_eq!(!consent(&findings).accept.is_empty(), want, "{reason}");
     }
 }
 
@@ -780,7 +783,7 @@ fn subnets_without_an_address_hold_a_reboot_and_an_upgrade_but_no_revert() {
             ..NextBoot::default()
         };
         case.readings.next_boots = Ok([("a".to_owned(), Ok(boot))].into());
-        let (accepted, _) = consent(&case.in_the_plan());
+        let accepted = consent(&case.in_the_plan()).accept;
         let entry = Acceptance::new(Acceptance::FAILING_CONTROLLER, "a");
         assert_eq!(accepted.contains(&entry), want, "{request} {subnets:?}");
     }

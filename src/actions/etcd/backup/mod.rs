@@ -12,7 +12,7 @@ mod saved;
 mod source;
 mod survey;
 
-pub use new::NewBackup;
+pub use new::{ChosenBucket, NewBackup};
 pub use preflight::try_restore;
 pub use recovery::Recovery;
 pub use request::Request as RecoveryRequest;

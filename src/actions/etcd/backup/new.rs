@@ -6,13 +6,22 @@ use ichor_crds::{
     TalosEtcdBackup, TalosEtcdBackupSpec, VolumeDestination,
 };
 
+/// The S3 bucket that a user chooses for a new backup.
+#[derive(Debug)]
+pub struct ChosenBucket {
+    /// The URL of the bucket.
+    pub url: Url,
+    /// The name of the Secret with the credentials for the bucket.
+    pub secret: String,
+}
+
 /// The settings that a user chooses for a new backup.
 #[derive(Debug)]
 pub struct NewBackup {
     /// The name of the cluster to back up.
     pub cluster: String,
-    /// The URL of the bucket, and the name of the Secret with its credentials.
-    pub bucket: Option<(Url, String)>,
+    /// The bucket that stores the snapshots.
+    pub bucket: Option<ChosenBucket>,
     /// The region of the bucket.
     pub region: Option<String>,
     /// The CA of the S3 service, in PEM.
@@ -42,15 +51,17 @@ impl NewBackup {
         if !recipients.all(|key| key.starts_with("age1")) {
             return Err("must be a public key of age (age1...), which age-keygen -y FILE prints");
         }
-        let s3 = self.bucket.map(|(url, secret)| S3Destination {
-            endpoint: url.endpoint,
-            bucket: url.bucket,
-            prefix: Some(url.prefix).filter(|prefix| !prefix.is_empty()),
-            region: self.region,
-            path_style: Some(true),
-            credentials_secret_ref: LocalReference::new(&secret),
-            ca_bundle: self.ca_bundle,
-        });
+        let s3 = self
+            .bucket
+            .map(|ChosenBucket { url, secret }| S3Destination {
+                endpoint: url.endpoint,
+                bucket: url.bucket,
+                prefix: Some(url.prefix).filter(|prefix| !prefix.is_empty()),
+                region: self.region,
+                path_style: Some(true),
+                credentials_secret_ref: LocalReference::new(&secret),
+                ca_bundle: self.ca_bundle,
+            });
         let volume = self.claim.map(|claim_name| VolumeDestination {
             claim_name,
             path: None,

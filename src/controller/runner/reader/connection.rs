@@ -135,11 +135,11 @@ impl Connection<Fresh> for Visit<'_> {
         if !self.report.is_control_plane {
             return Ok(None);
         }
-        // The last argument (`ungraceful`) says that the machine does not have to leave etcd
-        // itself.
+        // The machine does not have to leave etcd itself.
+        let ungraceful = true;
         let etcd = self
             .machines
-            .etcd(&self.machine, Some(&self.cluster), None, true);
+            .etcd(&self.machine, Some(&self.cluster), None, ungraceful);
         self.within_deadline(etcd).await.map(Some)
     }
 
