@@ -669,11 +669,11 @@ fn the_document_lists_every_warning() -> Result<()> {
         let mut found = Vec::new();
         files(&folder, &mut found)?;
         // Several kinds share some messages.
-        found.push(sources.join("blank.rs"));
-        found.push(sources.join("common.rs"));
-        found.push(sources.join("copies.rs"));
-        found.push(sources.join("installer_image.rs"));
-        found.push(sources.join("rendered.rs"));
+        found.push(sources.join("rules/blank.rs"));
+        found.push(sources.join("rules/common.rs"));
+        found.push(sources.join("rules/copies.rs"));
+        found.push(sources.join("rules/installer_image.rs"));
+        found.push(sources.join("rules/rendered.rs"));
         found.push(sources.join("../../certs/src/bundle/values.rs"));
         found.push(sources.join("../../core/src/cluster/warnings.rs"));
         found.push(sources.join("../../core/src/config/patch_text.rs"));

@@ -1,7 +1,7 @@
 //! Tests several replicas: only the leader acts, and all serve the webhook. The leader stops with its lease. In a steady state, nothing is
 //! written. Broken watches and undecodable objects do not stop the controller. Of two objects that contradict each other, only one acts.
 //!
-//! [dead-task-ends-process] is tested in `src/runtime/supervisor.rs` and `src/controller/workers.rs`, because no external request ends a
+//! [dead-task-ends-process] is tested in `src/runtime/supervisor.rs` and `src/kit/workers.rs`, because no external request ends a
 //! task.
 
 mod conflict;
