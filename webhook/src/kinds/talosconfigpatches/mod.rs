@@ -62,7 +62,7 @@ impl AdmissionKind for TalosConfigPatch {
         trial::api_access,
         trial::worker_taint,
         render::empty_item,
-        render::verdict_warning,
+        render::findings,
         installer::installer,
         ignored::ineffective_value,
         ignored::ignored_schematic,

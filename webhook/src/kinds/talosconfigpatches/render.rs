@@ -20,7 +20,7 @@ use ichor_machineconfig::Typos;
 use serde_json::json;
 
 /// Validates the text of a patch. The patch must have no new typo, pass the checks in `trial`, and
-/// then pass the rules for rendered configurations. The verdict is saved for [`verdict_warning`].
+/// then pass the rules for rendered configurations. The verdict is saved for [`findings`].
 pub(super) fn patch(snapshot: &Snapshot) -> Vec<FieldError> {
     let Some(spec) = snapshot.findings.source.spec(&snapshot.facts) else {
         return Vec::new();
@@ -93,7 +93,7 @@ pub(super) fn empty_item(snapshot: &Snapshot) -> Option<String> {
 }
 
 /// Returns the warning from the verdict that [`patch`] has saved.
-pub(super) fn verdict_warning(snapshot: &Snapshot) -> Option<Warning> {
+pub(super) fn findings(snapshot: &Snapshot) -> Option<Warning> {
     rendered::summary_warning(snapshot.findings.verdict.get()?)
 }
 

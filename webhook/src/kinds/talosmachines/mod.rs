@@ -87,7 +87,7 @@ impl AdmissionKind for TalosMachine {
         warning::abandoned,
         warning::installer,
         warning::overlay,
-        render::verdict_warning,
+        render::findings,
         cluster_missing,
     ];
 

@@ -56,7 +56,7 @@ pub(super) fn lists_all_machines(facts: &Facts) -> bool {
 }
 
 /// Requires that no other approved machine has the same unique values: first those in the spec,
-/// then those in the rendered configuration. The verdict is saved for [`verdict_warning`].
+/// then those in the rendered configuration. The verdict is saved for [`findings`].
 pub(super) fn network(snapshot: &Snapshot) -> Vec<FieldError> {
     let errors = unique::among_approved(snapshot);
     if !errors.is_empty() || !needs_render(&snapshot.facts) {
@@ -71,7 +71,7 @@ pub(super) fn network(snapshot: &Snapshot) -> Vec<FieldError> {
 }
 
 /// Returns the warning from the verdict that [`network`] has saved.
-pub(super) fn verdict_warning(snapshot: &Snapshot) -> Option<Warning> {
+pub(super) fn findings(snapshot: &Snapshot) -> Option<Warning> {
     rendered::summary_warning(snapshot.findings.verdict.get()?)
 }
 

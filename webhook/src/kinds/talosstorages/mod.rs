@@ -52,7 +52,7 @@ impl AdmissionKind for TalosStorage {
         moved_volume,
         shrunk_volume,
         names::possible_name_conflict,
-        render::verdict_warning,
+        render::findings,
         cluster_missing,
     ];
 

@@ -10,7 +10,7 @@ use ichor_core::config::fleet::Verdict;
 use ichor_crds::{TalosStorage, TalosStorageSpec};
 
 /// Requires the volumes to be valid on their own, and then in the rendered configurations. The
-/// verdict is saved for [`verdict_warning`].
+/// verdict is saved for [`findings`].
 pub(super) fn volumes(snapshot: &Snapshot) -> Vec<FieldError> {
     let errors = names::unique_volume_names(snapshot);
     // The rule `sizes` reports its own errors, which a render would only repeat.
@@ -25,7 +25,7 @@ pub(super) fn volumes(snapshot: &Snapshot) -> Vec<FieldError> {
 }
 
 /// Returns the warning from the verdict that [`volumes`] has saved.
-pub(super) fn verdict_warning(snapshot: &Snapshot) -> Option<Warning> {
+pub(super) fn findings(snapshot: &Snapshot) -> Option<Warning> {
     rendered::summary_warning(snapshot.findings.verdict.get()?)
 }
 
