@@ -14,7 +14,7 @@ use ichor_machineconfig::{Allowed, CONTRACTS, Config, Patch, sample};
 
 /// Warns about values that Talos accepts but cannot use. The warning names the first such setting,
 /// and counts the others.
-pub(super) fn ineffective_value(snapshot: &Snapshot) -> Option<Warning> {
+pub(super) fn value(snapshot: &Snapshot) -> Option<Warning> {
     let spec = snapshot.findings.source.spec(&snapshot.facts)?;
     if !ignored::may_be_in(&spec.patch) {
         return None;
@@ -42,7 +42,7 @@ pub(super) fn ineffective_value(snapshot: &Snapshot) -> Option<Warning> {
 
 /// Warns if the patch sets an installer image with another schematic. With talosctl, that is the
 /// way to get other extensions, but Ichor's upgrades ignore it.
-pub(super) fn ignored_schematic(snapshot: &Snapshot) -> Option<Warning> {
+pub(super) fn schematic(snapshot: &Snapshot) -> Option<Warning> {
     let findings = &snapshot.findings;
     let spec = findings.source.spec(&snapshot.facts)?;
     // Most patches set no installer, and parsing a large one takes long.

@@ -52,11 +52,11 @@ impl AdmissionKind for TalosConfigPatch {
     type Findings = Findings;
 
     const FIELDS: &'static [FieldRule<Self>] = &[references, contract, target, blank::target];
-    const RULES: &'static [Rule<Self>] = &[secret::require_readable, render::patch];
+    const RULES: &'static [Rule<Self>] = &[secret::readable, render::patch];
     const WARNINGS: &'static [WarningRule<Self>] = warnings![
         existing_cluster,
         blank::wide_target,
-        secret::warn_if_missing,
+        secret::missing,
         trial::waits_for_contract,
         trial::still_broken,
         trial::api_access,
@@ -64,8 +64,8 @@ impl AdmissionKind for TalosConfigPatch {
         render::empty_item,
         render::findings,
         installer::installer,
-        ignored::ineffective_value,
-        ignored::ignored_schematic,
+        ignored::value,
+        ignored::schematic,
         cluster_missing,
     ];
 

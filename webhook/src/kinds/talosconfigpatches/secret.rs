@@ -72,8 +72,8 @@ impl Source {
 }
 
 /// Requires that the caller may read the Secret, and that its value is usable as a patch. A missing
-/// Secret or key is not an error here: see [`warn_if_missing`].
-pub(super) fn require_readable(snapshot: &Snapshot) -> Vec<FieldError> {
+/// Secret or key is not an error here: see [`missing`].
+pub(super) fn readable(snapshot: &Snapshot) -> Vec<FieldError> {
     let source = &snapshot.findings.source;
     let denied =
         caller_may_read_secret(&snapshot.facts, "spec.secretRef.name", source.new.as_ref());
@@ -86,7 +86,7 @@ pub(super) fn require_readable(snapshot: &Snapshot) -> Vec<FieldError> {
 
 /// Warns if the Secret or its key does not exist. That is not an error, because the Secret may be
 /// created after the patch [declare-in-any-order].
-pub(super) fn warn_if_missing(snapshot: &Snapshot) -> Option<Warning> {
+pub(super) fn missing(snapshot: &Snapshot) -> Option<Warning> {
     let error = snapshot
         .findings
         .source
