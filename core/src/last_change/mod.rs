@@ -16,8 +16,10 @@ pub use earlier::{
     ID_LENGTH, has_inherited_reboot, has_only_failed_try, inherited_trial, is_staged_on,
     may_have_inherited_reboot,
 };
-pub use record::{Checks, Content, ControllerWarning, FailedChecks, Record, Unproven, Verdict};
-pub use state::{ChangeState, Failure, Release};
+pub use record::{
+    Checks, Content, ControllerWarning, FailedChecks, Failure, Record, Unproven, Verdict,
+};
+pub use state::{ChangeState, Release};
 pub use stated::{Stamp, Stated};
 
 use ichor_crds::{RebootRecord, TalosMachine, TalosMachineStatus, TrialRecord, TryRecord};

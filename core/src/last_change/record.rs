@@ -1,7 +1,7 @@
 //! The types that describe a machine's last change: what it consists of, the verdict on it, and
 //! what it has broken.
 
-use super::{Failure, Stated};
+use super::Stated;
 use ichor_crds::conditions::controller::BREAKS_NEXT_BOOT;
 use ichor_machineconfig::Part;
 use k8s_openapi::jiff::Timestamp;
@@ -109,6 +109,17 @@ pub enum Verdict {
     Accepted,
     /// The machine has got a correction, and has yet to become healthy.
     Retrying,
+}
+
+/// How a change has failed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Failure {
+    /// Talos or a person has taken the change back.
+    Undone,
+    /// The machine responds, but does not work.
+    Unhealthy,
+    /// The machine does not respond.
+    Lost,
 }
 
 /// What Ichor's own checks have found since a change.

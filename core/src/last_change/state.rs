@@ -1,7 +1,7 @@
 //! Derives from a machine's status where its last change stands: on its way, proven, failed or
 //! released.
 
-use super::{LastChange, Verdict, is_open};
+use super::{Failure, LastChange, Verdict, is_open};
 use ichor_crds::TalosMachine;
 
 /// Where the last change of a machine stands.
@@ -21,17 +21,6 @@ pub enum ChangeState {
     Failed(Failure),
     /// The change has failed, but holds no other machine any more.
     Released(Release),
-}
-
-/// How a change has failed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Failure {
-    /// Talos or a person has taken the change back.
-    Undone,
-    /// The machine responds, but does not work.
-    Unhealthy,
-    /// The machine does not respond.
-    Lost,
 }
 
 /// Why a failed change holds no other machine.
