@@ -1,4 +1,4 @@
-# An image that contains only the static program and its licences, and runs as user 65532: docker build -t ichor:v0.9.0 .
+# An image that contains only the static program and its licences, and runs as user 65532: docker build -t ichor:v0.10.0 .
 # The CLI for Linux, in folders like those of ~/.local: docker build --target cli --output target/cli .
 # `make dist` builds both without a container engine.
 FROM --platform=$BUILDPLATFORM node:22-alpine AS page
@@ -13,7 +13,7 @@ RUN apk add --no-cache bash musl-dev
 WORKDIR /src
 COPY . .
 COPY --from=page /src/web/dist web/dist
-# The image that `ichor init` installs, such as registry.internal/ichor:v0.9.0. Without it, that command requires --image.
+# The image that `ichor init` installs, such as registry.internal/ichor:v0.10.0. Without it, that command requires --image.
 ARG ICHOR_RELEASE_IMAGE
 # Each architecture has its own caches, because cargo uses the same paths for all of them.
 ARG TARGETARCH
