@@ -78,6 +78,11 @@ impl Product {
     }
 }
 
+/// Whether Ichor's support for a version of Talos, such as `v1.15.0`, is only a preview.
+pub fn is_talos_preview(version: &str) -> bool {
+    Minor::of(version).is_some_and(|minor| minor >= Minor::new(1, 15))
+}
+
 /// Returns the reasons why these machines cannot be upgraded to `target`, or an empty list if they
 /// can.
 pub fn refusals(product: Product, machines: &[Running<'_>], target: Minor) -> Vec<String> {
