@@ -14,8 +14,6 @@ mod inventory;
 mod machine;
 pub mod operation;
 mod remedies;
-#[cfg(test)]
-mod remedies_tests;
 mod standing;
 mod step;
 #[cfg(test)]

@@ -1,6 +1,6 @@
-use super::controller::controller;
-use super::tests::{cluster, condition, inventory, machine, now, other};
-use super::*;
+use crate::overview::controller::controller;
+use crate::overview::tests::{cluster, condition, inventory, machine, now, other};
+use crate::overview::*;
 use ichor_crds::{TalosConfigPatch, TalosOperation};
 use serde_json::{Value, json};
 

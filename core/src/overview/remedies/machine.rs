@@ -1,0 +1,257 @@
+//! The next steps for a machine.
+
+use super::wording::{in_git, not_known_step, unreported};
+use crate::operations::Class;
+use crate::operations::steps::{ADVICE_IF_MACHINE_STAYS_DOWN, ADVICE_IF_TALOS_HANGS};
+use crate::overview::inventory::{CLUSTER, CONTROL_PLANE_OFF, MACHINE, OPERATION};
+use crate::overview::machine::{AWAITS_APPROVAL, Awaits, UNREACHABLE, UNREPORTED};
+use crate::overview::warnings::Warning;
+use crate::overview::{
+    Assessment, Dialog, Inventory, Level, MachineDigest, SpecMatch, Step, is_plain,
+};
+use ichor_crds::conditions::operation::STEP_FAILED;
+use ichor_crds::conditions::{LOCKED_OUT, machine as reason};
+use k8s_openapi::jiff::Timestamp;
+
+const COMPARE_AND_APPROVE: &str =
+    "Open the console of the machine to compare its fingerprint, and approve the machine";
+const REPAIR_FIREWALL: &str = "If there is no other machine, repair the firewall with talosctl (docs/guides/own-cluster-down.md)";
+
+impl Inventory {
+    /// Returns the steps for a machine.
+    pub fn machine_steps(&self, name: &str, now: Timestamp) -> Vec<Step> {
+        let steps = self.machine_row(name, &self.machine(name, now), now);
+        // While an operation waits for the machine, the state is "in progress" and has no steps.
+        // That would hide a machine that hangs after an upgrade.
+        let machine = self.machines.get(name);
+        let may_hang =
+            machine.is_some_and(|machine| machine.boots_new_talos && machine.is_silent());
+        if steps.is_empty() && may_hang {
+            return vec![hanging_boot_step()];
+        }
+        steps
+    }
+
+    /// Returns the arguments that select a machine in a command. A host name is followed by
+    /// `--cluster`, because another cluster may have a machine with the same host name.
+    pub fn machine_arguments(&self, name: &str) -> String {
+        let label = self.label(name);
+        match self.machines.get(name) {
+            Some(machine) if machine.is_approved && is_plain(label) => {
+                format!("{label} --cluster {}", machine.cluster)
+            }
+            Some(_) | None => name.to_owned(),
+        }
+    }
+
+    /// Returns the steps for a machine in a list. A list has fewer details than `machine show`, so
+    /// that command comes first, unless the cause is already known.
+    pub(super) fn machine_item_row(
+        &self,
+        name: &str,
+        state: &Assessment,
+        now: Timestamp,
+    ) -> Vec<Step> {
+        let has_failed_change = self
+            .machines
+            .get(name)
+            .is_some_and(|machine| machine.has_failed_change);
+        let purpose = match state.reason.as_str() {
+            AWAITS_APPROVAL => Some("To see its hardware"),
+            UNREACHABLE
+            | reason::UNHEALTHY
+            | reason::NOT_RUNNING
+            | reason::TALOS_CONNECT_FAILED
+            | reason::JOINING
+                if state.level == Level::Broken && !has_failed_change =>
+            {
+                Some("To see why")
+            }
+            _ => None,
+        };
+        let show = purpose.map(|text| {
+            Step::ichor(
+                text,
+                format!("machine show {}", self.machine_arguments(name)),
+            )
+        });
+        show.into_iter()
+            .chain(self.machine_row(name, state, now))
+            .collect()
+    }
+
+    fn machine_row(&self, name: &str, state: &Assessment, now: Timestamp) -> Vec<Step> {
+        let Some(machine) = self.machines.get(name) else {
+            return Vec::new();
+        };
+        let words = self.machine_arguments(name);
+        let cluster = &machine.cluster;
+        let needs_person = state.level <= Level::Waiting;
+        let step = match state.reason.as_str() {
+            _ if let Some(step) = self.cancel_wipe_step(name, now) => step,
+            _ if state.level == Level::NotKnown => not_known_step(),
+            _ if state.level == Level::PoweredOff => Step::say("To use it again, power it on"),
+            STEP_FAILED => Step::ichor(
+                "To see why the operation has failed, and how to go on",
+                "operation list",
+            ),
+            _ if state.level == Level::Working => {
+                let warnings = self.warnings(machine);
+                return warnings
+                    .iter()
+                    .filter_map(Warning::step)
+                    .chain(self.ready_row(name, machine))
+                    .collect();
+            }
+            UNREPORTED => unreported(),
+            AWAITS_APPROVAL => self.approve_step(name, COMPARE_AND_APPROVE),
+            reason::REJECTED => self.approve_step(
+                name,
+                "Ichor does nothing with this machine. To approve it after all",
+            ),
+            LOCKED_OUT => Step::say(REPAIR_FIREWALL),
+            reason::PAUSED => self.unpause_step(name, machine),
+            CONTROL_PLANE_OFF => {
+                Step::say("Power on that control plane, or remove it if it is gone for good")
+            }
+            _ if needs_person
+                && (machine.has_failed_change || machine.awaits == Awaits::FailedChange) =>
+            {
+                return self.failed_change_row(machine);
+            }
+            _ if needs_person && machine.awaits == Awaits::Acceptance => {
+                return self.acceptance_row(cluster);
+            }
+            // A separate cause is set only if a plain reboot is the remedy. Otherwise a reboot may
+            // be wrong, and the message explains why.
+            reason::REBOOT_REQUIRED if state.cause.is_some() => {
+                let reboot =
+                    Step::ichor("To reboot", format!("cluster reboot {cluster} --required"));
+                self.unless_blocked(cluster, Class::Rollout, reboot.opens(Dialog::Reboot))
+            }
+            reason::NODE_DRIFTED | reason::INSTALL_TIME_ONLY_CHANGE | reason::APPLY_FAILED => {
+                Step::ichor("To see the change", format!("config diff {words}"))
+            }
+            reason::RENDER_FAILED | reason::DRY_RUN_FAILED => Step::ichor(
+                "Correct the setting in the message. To see the change",
+                format!("config diff {words}"),
+            ),
+            reason::INSTALL_DISK_REFUSED => Step::ichor(
+                "To install Talos on another disk",
+                format!("machine approve {words} --disk DISK"),
+            ),
+            reason::BOOTSTRAP_LOST => Step::ichor(
+                "To see how to request another bootstrap",
+                format!("cluster show {cluster}"),
+            ),
+            UNREACHABLE if machine.boots_new_talos => hanging_boot_step(),
+            UNREACHABLE => return self.unreachable_row(name, machine, now),
+            _ => return Vec::new(),
+        };
+        vec![step]
+    }
+
+    /// Returns the step for a ready machine that may differ from the specs.
+    fn ready_row(&self, name: &str, machine: &MachineDigest) -> Vec<Step> {
+        let cluster = &machine.cluster;
+        let show = |text: &str| Step::ichor(text, format!("cluster show {cluster}"));
+        vec![match self.spec_match(name) {
+            SpecMatch::OtherVersions => show(
+                "It runs another version than its TalosCluster has. To see the difference, and how to end it",
+            ),
+            SpecMatch::OtherImage => {
+                let version = machine.versions[0]
+                    .as_deref()
+                    .filter(|version| is_plain(version));
+                let upgrade = format!(
+                    "upgrade talos {} --cluster {cluster} --dry-run",
+                    version.unwrap_or("VERSION")
+                );
+                Step::ichor("To see what an upgrade would install", upgrade)
+            }
+            SpecMatch::ClusterNotRead => show(
+                "Its TalosCluster cannot be read, so it is not known whether the machine needs an upgrade. To see why",
+            ),
+            SpecMatch::VersionsNotRead => Step::say(
+                "Its version of Talos or Kubernetes is not known, so it may need an upgrade. Ichor reads the version of Kubernetes from the tag of the kubelet image in its configuration",
+            ),
+            SpecMatch::BeingChecked => Step::say("Wait until Ichor has checked its configuration"),
+            SpecMatch::OnlyWatched | SpecMatch::Same => return Vec::new(),
+        }]
+    }
+
+    fn unreachable_row(&self, name: &str, machine: &MachineDigest, now: Timestamp) -> Vec<Step> {
+        let mut steps = vec![Step::say(
+            "If the machine is off, for example after a shutdown, power it on",
+        )];
+        let levels = self.machine_levels(&machine.cluster, now);
+        // A removal needs a working control plane. It is also not offered if the user cannot read
+        // operations, because an operation may be rebooting the machine.
+        let can_remove = levels
+            .iter()
+            .any(|other| other.digest.is_control_plane && other.level != Level::Broken)
+            && !self.forbidden.contains(OPERATION);
+        if can_remove {
+            let remove = Step::ichor(
+                "Only if it is gone for good",
+                format!(
+                    "machine remove {} --unreachable",
+                    self.machine_arguments(name)
+                ),
+            );
+            steps.push(self.unless_blocked(&machine.cluster, Class::Direct, remove));
+        }
+        steps
+    }
+
+    /// Returns the step that cancels a pending wipe of a machine that is down. The wipe would start
+    /// when the machine is powered on, so the user must learn of it first.
+    pub(super) fn cancel_wipe_step(&self, name: &str, now: Timestamp) -> Option<Step> {
+        let operation = self.waiting_wipe(name, now)?;
+        let text = format!(
+            "An operation waits to wipe {}. To keep the machine, cancel that before you power it on",
+            self.label(name)
+        );
+        Some(Step::ichor(text, format!("operation cancel {operation}")))
+    }
+
+    /// Returns the step that approves a machine. If the machine has no role yet, the command
+    /// suggests one: control plane if the cluster has none, and otherwise worker.
+    fn approve_step(&self, name: &str, text: &str) -> Step {
+        let role = match self.machines.get(name) {
+            Some(machine) if !machine.has_role => {
+                let mut members = self.members(&machine.cluster);
+                if members.any(|(_, member)| member.is_control_plane) {
+                    " --role worker"
+                } else {
+                    " --role controlplane"
+                }
+            }
+            Some(_) | None => "",
+        };
+        Step::ichor(text, format!("machine approve {name}{role}")).opens(Dialog::AddMachine)
+    }
+
+    pub(super) fn unpause_step(&self, name: &str, machine: &MachineDigest) -> Step {
+        let cluster = self.clusters.get(&machine.cluster);
+        let (kind, tool) = if machine.is_paused {
+            (MACHINE, machine.tool)
+        } else {
+            (CLUSTER, cluster.and_then(|cluster| cluster.tool))
+        };
+        let effect = match self.planned_wipe(name) {
+            Some(operation) => format!(", and let operation {operation} wipe the machine"),
+            None => String::new(),
+        };
+        Step::say(format!(
+            "To continue{effect}, remove spec.paused from the {kind}{}",
+            in_git(tool)
+        ))
+    }
+}
+
+fn hanging_boot_step() -> Step {
+    Step::say(format!(
+        "It has been unreachable since it installed another Talos. {ADVICE_IF_MACHINE_STAYS_DOWN}. {ADVICE_IF_TALOS_HANGS}"
+    ))
+}

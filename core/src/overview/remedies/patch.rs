@@ -1,0 +1,135 @@
+//! The next steps for a patch, and for a change that has failed or needs an acceptance.
+
+use super::wording::in_git;
+use crate::common::applied::is_applied;
+use crate::git::tools::Tool;
+use crate::overview::inventory::PATCH;
+use crate::overview::machine::Awaits;
+use crate::overview::{Dialog, Inventory, MachineDigest, Step};
+use ichor_crds::conditions::READY;
+use ichor_crds::{Acceptance, TalosConfigPatch};
+use k8s_openapi::jiff::SignedDuration;
+use kube::ResourceExt as _;
+
+impl Inventory {
+    /// Returns the steps for a machine on which a change has failed, or which waits because of such
+    /// a change. `tryAgain` may repeat the harm, so it comes last.
+    pub(in crate::overview) fn failed_change_row(&self, machine: &MachineDigest) -> Vec<Step> {
+        let members = || self.members(&machine.cluster).map(|(_, member)| member);
+        let mut patches = machine.failed_patches.clone();
+        if !machine.has_failed_change {
+            patches.extend(members().flat_map(|member| member.failed_patches.clone()));
+            patches.sort_unstable();
+            patches.dedup();
+        }
+        let mut steps = Vec::new();
+        for patch in &patches {
+            steps.extend(self.own_steps(PATCH, patch));
+            if self.forbidden.contains(PATCH) {
+                steps.push(Step::say(format!(
+                    "Revert or correct patch {patch}, in Git if it comes from there"
+                )));
+            }
+        }
+        if patches.is_empty() {
+            steps.push(Step::say("Revert or correct the change that has failed. If you have just done so, wait until Ichor applies that"));
+        } else if steps.is_empty() {
+            return vec![Step::say(
+                "The patch is deleted. Wait until Ichor has noticed that",
+            )];
+        }
+        if machine.has_failed_change && machine.is_silent() {
+            steps.push(Step::say(
+                "If the machine stays unreachable, look at its console",
+            ));
+        }
+        if machine.awaits == Awaits::Acceptance {
+            steps.extend(self.acceptance_row(&machine.cluster));
+        } else if members().any(|member| member.offers_try_again) {
+            let again = format!(
+                "cluster accept {} --only {}",
+                machine.cluster,
+                Acceptance::TRY_AGAIN
+            );
+            steps.push(
+                Step::ichor("Only if the change is not the cause, send it again", again)
+                    .opens(Dialog::TryAgain),
+            );
+        }
+        steps
+    }
+
+    /// Returns the steps for a change that needs an acceptance in cluster `name`. If all patches
+    /// and storages were deleted, accepting removes their settings from the machines, so that step
+    /// comes last.
+    pub(super) fn acceptance_row(&self, name: &str) -> Vec<Step> {
+        let Some(cluster) = self.clusters.get(name).filter(|cluster| cluster.is_pruned) else {
+            return vec![accept_step(name)];
+        };
+        let restore = match cluster.tool {
+            Some(_) => Step::say("To keep the settings, restore the deleted objects in Git"),
+            None => Step::say("To keep the settings, apply the deleted objects again"),
+        };
+        let diff = Step::ichor(
+            "To see what the machines would lose",
+            format!("config diff --cluster {name}"),
+        );
+        vec![restore, diff, accept_step(name)]
+    }
+}
+
+/// Returns the step that reverts the last change of a patch.
+pub fn revert(patch: &TalosConfigPatch) -> Step {
+    let name = patch.name_any();
+    let tool = Tool::of(&patch.metadata);
+    let text = format!("Revert or correct patch {name}");
+    match &patch.spec.secret_ref {
+        Some(secret) => Step::say(format!("{text} in Secret {}{}", secret.name, in_git(tool))),
+        None if tool.is_some() => Step::say(format!("{text}{}", in_git(tool))),
+        None if has_never_worked(patch) => Step::kubectl(
+            if is_applied(patch) {
+                format!("Revert patch {name}, and correct its file before the next apply")
+            } else {
+                format!("Revert patch {name}")
+            },
+            format!("delete talosconfigpatch {name}"),
+        )
+        .opens(Dialog::DeletePatch(name)),
+        // After `kubectl edit`, the next server-side apply of the field would fail with a conflict.
+        None if is_applied(patch) => Step::say(format!("{text} in its file, and apply that again")),
+        None => {
+            Step::kubectl(text, format!("edit talosconfigpatch {name}")).opens(Dialog::Patch(name))
+        }
+    }
+}
+
+/// Whether no machine has ever worked with this patch. Only such a patch is reverted by deleting
+/// it. Deleting an older patch would also remove the settings that work.
+fn has_never_worked(patch: &TalosConfigPatch) -> bool {
+    /// Time within which a patch gets its first status. No machine proves a change that fast, so a
+    /// patch that became unready within this time was never ready.
+    const FIRST_REPORT: SignedDuration = SignedDuration::from_secs(30);
+    let created = patch.metadata.creation_timestamp.as_ref();
+    patch.metadata.generation == Some(1)
+        && patch.status.iter().all(|status| {
+            let was_never_ready = status.conditions.iter().any(|ready| {
+                ready.type_ == READY
+                    && ready.status != "True"
+                    && created.is_some_and(|created| {
+                        ready.last_transition_time.0.duration_since(created.0) <= FIRST_REPORT
+                    })
+            });
+            // One machine may still run the patch: the machine on which it has failed.
+            let running = status.configured_machines.unwrap_or_default();
+            status.applied_machines.unwrap_or_default() == 0
+                && (running == 0 || (running == 1 && was_never_ready))
+        })
+}
+
+fn accept_step(cluster: &str) -> Step {
+    Step::ichor(
+        "To review the change that waits, and accept it",
+        format!("cluster accept {cluster}"),
+    )
+    .opens(Dialog::Accept)
+}
