@@ -88,14 +88,16 @@ impl Etcd {
 
     /// Adds a member. The first member of a new cluster votes at once. Any other starts as a learner with an empty hostname.
     ///
-    /// An old member of the same node, with the same name and address, is replaced. Returns `None` while another node is a learner, because
-    /// etcd accepts only one.
-    pub fn join(&mut self, node: &str, address: IpAddr) -> Option<u64> {
-        let mut others = self.members.iter().filter(|member| member.node != node);
-        if others.any(|member| member.learner) {
+    /// Talos first removes an old member with the same hostname, and takes over an unnamed learner at its own address (read in
+    /// `services/etcd.go`). Returns `None` if another member has the address or is a learner, because etcd refuses both.
+    pub fn join(&mut self, node: &str, hostname: &str, address: IpAddr) -> Option<u64> {
+        self.members.retain(|member| member.hostname != hostname);
+        if let Some(member) = self.members.iter().find(|member| member.address == address) {
+            return (member.learner && member.hostname.is_empty()).then_some(member.id);
+        }
+        if self.members.iter().any(|member| member.learner) {
             return None;
         }
-        self.members.retain(|member| member.node != node);
         let id = rand::random::<u64>() | 1;
         let learner = !self.members.is_empty();
         let hostname = String::new();
@@ -217,12 +219,16 @@ impl Etcd {
 mod tests {
     use super::*;
 
+    fn address(number: usize) -> IpAddr {
+        IpAddr::from([127, 0, 0, u8::try_from(number).unwrap()])
+    }
+
     fn cluster(voters: usize, running: usize) -> (Etcd, Vec<u64>) {
         let mut etcd = Etcd::default();
         let mut ids = Vec::new();
         for number in 0..voters {
             let name = format!("cp-{number}");
-            let id = etcd.join(&name, IpAddr::from([127, 0, 0, 1])).unwrap();
+            let id = etcd.join(&name, &name, address(number)).unwrap();
             etcd.start(id, &name);
             etcd.promote(id);
             ids.push(id);
@@ -272,9 +278,10 @@ mod tests {
     }
 
     #[test]
-    fn an_old_member_of_the_same_node_is_replaced() {
+    fn a_new_member_replaces_one_with_its_hostname_and_waits_for_one_with_its_address() {
         let (mut etcd, ids) = cluster(3, 2);
-        let new = etcd.join("cp-2", IpAddr::from([127, 0, 0, 1])).unwrap();
+        assert_eq!(etcd.join("rebuilt", "cp-9", address(2)), None);
+        let new = etcd.join("rebuilt", "cp-2", address(2)).unwrap();
         assert_ne!(new, ids[2]);
         assert_eq!(etcd.members().len(), 3);
         assert!(
@@ -285,12 +292,11 @@ mod tests {
 
     #[test]
     fn members_join_one_after_the_other() {
-        let address = IpAddr::from([127, 0, 0, 1]);
         let (mut etcd, _) = cluster(1, 1);
-        let first = etcd.join("cp-1", address).unwrap();
-        assert_eq!(etcd.join("cp-2", address), None);
+        let first = etcd.join("cp-1", "cp-1", address(1)).unwrap();
+        assert_eq!(etcd.join("cp-2", "cp-2", address(2)), None);
         assert_eq!(etcd.members().len(), 2);
         etcd.promote(first);
-        assert!(etcd.join("cp-2", address).is_some());
+        assert!(etcd.join("cp-2", "cp-2", address(2)).is_some());
     }
 }

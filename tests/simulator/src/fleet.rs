@@ -248,7 +248,7 @@ impl Fleet {
         let bootstrapped = self.cluster(name)?.spec.bootstrapped.unwrap_or(true);
         if spec.role == Role::ControlPlane && bootstrapped {
             let id = node.with_etcd(|etcd| {
-                let id = etcd.join(&spec.name, spec.address)?;
+                let id = etcd.join(&spec.name, &node.machine.hostname, spec.address)?;
                 etcd.start(id, &node.machine.hostname);
                 etcd.promote(id);
                 Some(id)

@@ -275,7 +275,8 @@ impl Node {
         } else if !may_join() {
             return false;
         }
-        let Some(id) = self.with_etcd(|etcd| etcd.join(&self.machine.name, address)) else {
+        let Some(id) = self.with_etcd(|etcd| etcd.join(&self.machine.name, &hostname, address))
+        else {
             return false;
         };
         self.change(|state| {
