@@ -20,6 +20,11 @@ pub const REMOVAL: &str = "Removal";
 pub const SHUTDOWN: &str = "Shutdown";
 /// An adopted cluster, or that of a shutdown, has Nodes that no approved TalosMachine describes. Only present while it is true.
 pub const UNMANAGED_NODES: &str = "UnmanagedNodes";
+/// The etcd of a TalosCluster has voting members without an approved machine or a ready Node. The
+/// message lists them as JSON. Only present while it is true.
+pub const DEAD_ETCD_MEMBERS: &str = "DeadEtcdMembers";
+/// The message is the host name of the control plane that a TalosOperation replaces.
+pub const REPLACES: &str = "Replaces";
 /// Whether a rolling reboot lets a worker boot a staged change before the only control plane.
 pub const WORKER_FIRST: &str = "WorkerFirst";
 /// The newest snapshot of a TalosEtcdBackup is older than twice the interval of the schedule.

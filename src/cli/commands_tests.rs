@@ -246,7 +246,7 @@ fn the_parser_accepts_the_steps_of_operations() {
         .iter()
         .filter_map(|step| step.command("lab"))
         .collect();
-    assert_eq!(lines.len(), 15);
+    assert_eq!(lines.len(), 18);
     for line in lines {
         let words: Vec<_> = line.split(' ').skip(1).map(str::to_owned).collect();
         assert_eq!(refusal(&program, &words, true), None);

@@ -10,6 +10,8 @@ use crate::actions::machine::live::Keyring;
 use crate::actions::text::{WIDTH, lay_out};
 use crate::runtime::names;
 use ichor_core::cluster::database::format_bytes;
+use ichor_core::cluster::dead_members::DeadMembers;
+use ichor_core::cluster::etcd::hex;
 use ichor_crds::{EtcdAlarm, EtcdDatabase};
 use ichor_talos::{EtcdMember, EtcdStatus};
 
@@ -38,7 +40,17 @@ pub async fn run(args: &EtcdStatusArgs) -> anyhow::Result<Outcome> {
     let client = args.kube.client().await?;
     let cluster = find_cluster(&client, args.kube.namespace(), args.cluster.as_deref()).await?;
     let report = Box::pin(read_etcd(&client, &cluster, &Keyring::in_home(), &dialer())).await?;
-    output::write(&(report_lines(&report).join("\n") + "\n"))?;
+    let mut lines = report_lines(&report);
+    let dead = if report.listed.is_empty() {
+        DeadMembers::of(&cluster)
+    } else {
+        DeadMembers::among(&cluster, report.listed.iter().map(|member| hex(member.id)))
+    };
+    if let Some(dead) = dead {
+        lines.push(String::new());
+        lines.extend(lay_out(&dead.paragraphs(&cluster).join("\n"), WIDTH));
+    }
+    output::write(&(lines.join("\n") + "\n"))?;
     Ok(Outcome::Done)
 }
 

@@ -65,6 +65,8 @@ pub struct Etcd {
     pub joining: Option<String>,
     /// The control plane on which the leader runs, if the leader cannot reach it. The caller sets it.
     pub locked_out: Option<String>,
+    /// The advice about the dead members, if one of them is listed and not healthy. The caller sets it.
+    pub dead_advice: Option<String>,
 }
 
 impl Etcd {
@@ -78,6 +80,9 @@ impl Etcd {
         ill.map(|it| {
             if let Some(own) = &self.locked_out {
                 return format!("the health of etcd is not known, because Ichor cannot reach its own machine: ichor machine show {own}{}", namespace_flag(namespace));
+            }
+            if let Some(advice) = &self.dead_advice {
+                return advice.clone();
             }
             format!(
                 "etcd member {} ({}) is not healthy, or its health is not known. To see why: ichor status{}",

@@ -1,7 +1,7 @@
 //! Decisions that concern a whole cluster, and not a single machine.
 //!
 //! - The status of a TalosCluster: `status`, `health`, `versions`, `pressure` and `unmanaged`.
-//! - etcd: `etcd` (membership), `quorum`, `database` and `defragment`.
+//! - etcd: `etcd` (membership), `dead_members`, `quorum`, `database` and `defragment`.
 //! - When a machine may be disrupted: `lease`, `disruption` and `vip`.
 //! - Drains and the data on Nodes: `drain`, `budgets`, `handover`, `nodes` and `volumes`.
 //! - Allowed versions: `skew` and `downgrade`.
@@ -13,6 +13,7 @@
 pub mod access;
 pub mod budgets;
 pub mod database;
+pub mod dead_members;
 pub mod defragment;
 pub mod disruption;
 pub mod downgrade;

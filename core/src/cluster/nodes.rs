@@ -123,6 +123,17 @@ pub struct NodeList {
     pub identities: Vec<(String, String)>,
     /// The names of the Nodes that have `DiskPressure`.
     pub full: Vec<String>,
+    /// The Nodes that are ready.
+    pub ready: Vec<ReadyNode>,
+}
+
+/// A Node that is ready.
+#[derive(Debug)]
+pub struct ReadyNode {
+    /// Its name.
+    pub name: String,
+    /// Its IP addresses.
+    pub addresses: Vec<std::net::IpAddr>,
 }
 
 /// The schedulable Nodes of a cluster, which could take the Pods of a drained Node.

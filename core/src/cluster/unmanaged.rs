@@ -48,7 +48,7 @@ pub fn report(
         namespace_flag(cluster.metadata.namespace.as_deref())
     );
     let text = format!(
-        "these Nodes have no approved TalosMachine: {}. Keep one with ichor adopt {flags} --add-machine ADDRESS, or wipe it with ichor machine reclaim ADDRESS {flags}",
+        "these Nodes have no approved TalosMachine: {}. Keep one with ichor adopt {flags} --add-machine ADDRESS, or wipe it with ichor machine reclaim ADDRESS {flags}. Only if its machine is destroyed or stays off, delete it in that cluster with kubectl delete node NAME",
         listed(nodes)
     );
     condition(

@@ -1,6 +1,7 @@
 //! Short ways to read the statuses of Ichor's objects. An object without a status has none of these
 //! values.
 
+use ichor_crds::conditions::REPLACES;
 use ichor_crds::{
     BootImage, EtcdDatabase, Hardware, MachineOperationStatus, MachineReclaim, MachineRole,
     OperationPhase, TalosCluster, TalosMachine, TalosOperation,
@@ -139,6 +140,8 @@ pub trait OperationExt {
     fn entries(&self) -> &[MachineOperationStatus];
     /// Returns `status.failureReason`.
     fn failure_reason(&self) -> Option<&str>;
+    /// Returns the host name of the control plane that a replacement removes.
+    fn replaced_hostname(&self) -> Option<&str>;
 }
 
 impl OperationExt for TalosOperation {
@@ -148,6 +151,10 @@ impl OperationExt for TalosOperation {
 
     fn entries(&self) -> &[MachineOperationStatus] {
         self.status.as_ref().map_or(&[], |status| &status.machines)
+    }
+
+    fn replaced_hostname(&self) -> Option<&str> {
+        Some(&self.condition(REPLACES)?.message)
     }
 
     fn failure_reason(&self) -> Option<&str> {

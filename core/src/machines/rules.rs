@@ -303,7 +303,7 @@ fn identity(facts: &Facts, settings: &Settings) -> Option<Hold> {
         IdentityMatch::Conflict => (
             reason::CONFLICT,
             "the machine at this address has the same UUID, but a different serial number or different MAC addresses. If parts were replaced, \
-             delete the TalosMachine, and discovery will create a new one",
+             abandon and delete the TalosMachine, and discovery will create a new one",
         ),
         IdentityMatch::Different if has_new_uuid(&facts.machine, seen) => (
             reason::IDENTITY_MISMATCH,
@@ -312,7 +312,7 @@ fn identity(facts: &Facts, settings: &Settings) -> Option<Hold> {
         ),
         IdentityMatch::Different => (
             reason::IDENTITY_MISMATCH,
-            "another machine responds at this address. Correct spec.endpoint",
+            "another machine responds at this address. Correct spec.endpoint if this machine has moved. If it was rebuilt or is gone, remove it (docs/guides/reboot-or-remove.md)",
         ),
     };
     let advice = facts

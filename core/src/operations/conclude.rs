@@ -1,6 +1,7 @@
 //! Turns the progress of the machines of an operation into one status.
 
-use super::kinds::{Kind, NodeAction, Request, all_steps, next_stage, planner};
+use super::gone::with_remedy;
+use super::kinds::{Kind, all_steps, next_stage, planner};
 use super::reboot_policy::{is_policy_reboot, is_rolling};
 use super::record::recorded;
 use super::status::Draft;
@@ -10,13 +11,9 @@ use crate::operations::steps::{Progress, Purpose, State, Step, pull};
 use crate::talos::calls::Order;
 use crate::{Next, Recorded};
 use ichor_crds::MachineOperationPhase::{InProgress, Pending};
-use ichor_crds::conditions::{operation::IN_PROGRESS, reclaim::UNREACHABLE};
+use ichor_crds::conditions::operation::IN_PROGRESS;
 use ichor_crds::{MachineOperationStatus, TalosOperation, TalosOperationStatus};
 use std::time::Duration;
-
-/// How to remove a machine that never responds, and the risks of that.
-pub const REMOVE_IF_GONE: &str = "If the machine is gone, power it off for good, or its Pods may run twice. Then cancel this operation, and \
-                                  remove the machine with --unreachable. That wipes nothing, so its disks keep the keys of the cluster";
 
 /// What to write after one step of each machine.
 #[derive(Debug)]
@@ -81,10 +78,10 @@ pub fn conclude<F>(
             .any(|step| entry.step.as_deref() == Some(step.id()));
         match state {
             State::Halted(halt) if is_rollout => {
-                let halt = with_remedy(&facts.operation, &entry, halt);
+                let halt = with_remedy(facts, &entry, halt);
                 halts.push(note_halt(&mut entry, halt));
             }
-            State::Halted(halt) => halts.push(with_remedy(&facts.operation, &entry, halt)),
+            State::Halted(halt) => halts.push(with_remedy(facts, &entry, halt)),
             State::Requests(order, _) => orders.push((entry.name.clone(), order)),
             State::Watching | State::Moved(_) => delays.push(settings.watch),
             State::Advanced => delays.push(Duration::ZERO),
@@ -123,24 +120,6 @@ pub fn conclude<F>(
         (delay, _) => report_progress(facts, draft, Next::After(delay.unwrap_or(settings.watch))),
     };
     Plan::Report(Box::new(report))
-}
-
-/// Adds advice on how an upgrade or a removal can continue without an unreachable machine. There is
-/// no advice once a request is recorded, because the machine is then expected to be unreachable.
-fn with_remedy(operation: &TalosOperation, entry: &MachineOperationStatus, halt: Halt) -> Halt {
-    let remedy = match Request::of(&operation.spec) {
-        Request::Node(NodeAction::Remove, node) if node.unreachable != Some(true) => REMOVE_IF_GONE,
-        request if request.kind().skips_held => {
-            "To skip the machine, set spec.upgradeHold of its TalosMachine"
-        }
-        _ => return halt,
-    };
-    match halt {
-        Halt::Wait(wait) if entry.recorded_request.is_none() && wait.reason == UNREACHABLE => {
-            Halt::wait(UNREACHABLE, format!("{}. {remedy}", wait.message))
-        }
-        halt => halt,
-    }
 }
 
 /// Writes a halt into the entry of its machine. Returns the halt with the name of the machine added

@@ -69,7 +69,8 @@ fn grace_period(cause: &str) -> Option<Duration> {
         | operation::FINDING_UNCONFIRMED
         | operation::PAUSED
         | operation::PULL_FAILED => None,
-        operation::CLUSTER_PAUSED
+        machine::IDENTITY_MISMATCH
+        | operation::CLUSTER_PAUSED
         | operation::MACHINE_PAUSED
         | operation::NO_WINDOW
         | operation::TWO_CONTROL_PLANES

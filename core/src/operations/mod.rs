@@ -16,6 +16,7 @@ mod endpoint;
 #[cfg(test)]
 mod endpoint_tests;
 mod entry;
+mod gone;
 #[cfg(test)]
 mod guard_tests;
 mod kinds;
@@ -49,13 +50,14 @@ mod worker_first;
 
 pub use crate::operations::steps::{Halt, Presence, Wait};
 pub use batch::{Turn, machines_to_read, next, replans, worked_on};
-pub use conclude::{Plan, REMOVE_IF_GONE, RequestPlan, conclude, halted};
+pub use conclude::{Plan, RequestPlan, conclude, halted};
 pub use conflicts::{
     awaits_endpoint, holds_back, holds_configurations, is_over, is_restoring, machines_of,
     may_act_on, unfinished_cilium_upgrade, waits_for,
 };
 pub(crate) use entry::interrupted;
 pub use entry::{Entry, entry, has_ended, is_old};
+pub use gone::{remove_if_gone, remove_unreachable_command};
 pub use kinds::{
     Batch, Class, Holds, Kind, NodeAction, Procedure, Request, Scope, SnapshotTime, Start, Verb,
     blocks, stage_titles, step_label,
@@ -73,6 +75,7 @@ use crate::Next;
 use crate::common::time::elapsed;
 use crate::operations::steps::Limits;
 use consent::{CONSENT, Consent};
+use ichor_crds::conditions::REPLACES;
 use ichor_crds::{
     MachineOperationPhase, MachineOperationStatus, TalosCluster, TalosMachine, TalosOperation,
     TalosOperationStatus,
@@ -144,7 +147,19 @@ impl OperationFacts {
 
     /// Returns a new status that starts from the current one.
     fn draft(&self) -> Draft {
-        Draft::of(&self.operation, self.now)
+        let mut draft = Draft::of(&self.operation, self.now);
+        // The spec of a replacement has only UUIDs, and the old machine gets its entry only after
+        // the new one has joined.
+        if let Some(block) = Kind::of(&self.operation.spec).replacement()
+            && let Some(old) = self
+                .machines
+                .iter()
+                .find(|machine| machine.metadata.name.as_ref() == Some(&block.machine))
+            && let Some(hostname) = old.hostname()
+        {
+            draft.set(REPLACES, true, REPLACES, hostname);
+        }
+        draft
     }
 
     /// Returns the time since `at`. A clock that is ahead does not make it longer.

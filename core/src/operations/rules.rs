@@ -51,7 +51,9 @@ fn require_machine(facts: &OperationFacts) -> Option<Halt> {
         .iter()
         .any(|machine| is_member(spec, machine));
     let cluster = &spec.cluster_ref.name;
-    let text = format!("TalosMachine {name} is no longer an approved machine of cluster {cluster}");
+    let text = format!(
+        "TalosMachine {name} is no longer an approved machine of cluster {cluster}. Cancel this operation"
+    );
     (!exists).then_some(Halt::Fail(text))
 }
 
@@ -148,7 +150,7 @@ pub fn wait_for_pause(facts: &OperationFacts) -> Option<Halt> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::operations::tests::{SETTINGS, begun, requests, snapshot};
+    use crate::operations::tests::{SETTINGS, UUID, begun, requests, snapshot};
     use crate::operations::{CONSENT, Entry, Turn, entry, manual_action, next};
     use ichor_crds::{Approval, OperationKind};
 
@@ -260,6 +262,23 @@ mod tests {
                 assert_eq!(wait_for_pause(&facts).is_some(), stops, "{kind:?} {step} {call:?}");
             }
         }
+    }
+
+    #[test]
+    fn a_paused_replacement_names_the_old_machine_by_its_host_name() {
+        let mut facts = snapshot(OperationKind::ReplaceControlPlane);
+        let block = serde_json::json!({"machine": UUID, "replacement": "new", "confirm": UUID});
+        facts.operation.spec.replace_control_plane =
+            serde_json::from_value(block).expect("a replacement");
+        facts.operation.spec.paused = Some(true);
+        let Entry::Stop(report) = entry(&facts) else {
+            panic!("the replacement goes on");
+        };
+        facts.operation.status = report.status;
+        assert_eq!(
+            wipe::effect_of_resume(&facts.operation).as_deref(),
+            Some("wipe machine worker-7 with its local volumes")
+        );
     }
 
     #[test]

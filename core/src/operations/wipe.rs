@@ -82,6 +82,7 @@ pub fn effect_of_resume(operation: &TalosOperation) -> Option<String> {
     }
     let name = entry
         .and_then(|entry| entry.hostname.as_deref())
+        .or(operation.replaced_hostname())
         .unwrap_or(name);
     Some(if all_steps(spec).contains(&Step::Reset) {
         format!("wipe machine {name} with its local volumes")

@@ -5,8 +5,9 @@ use super::minute;
 use crate::OperationExt as _;
 use crate::common::requester::Requester;
 use crate::operations::reboot_policy::is_policy_reboot;
+use crate::operations::steps::Step;
 use crate::operations::{
-    Class, NodeAction, Request, holds_back, is_over, is_restoring, step_label, wipe,
+    Class, Kind, NodeAction, Request, holds_back, is_over, is_restoring, step_label, wipe,
 };
 use ichor_crds::MachineOperationPhase::{Completed, InProgress, Pending, Stopped};
 use ichor_crds::conditions::{POWERED_OFF, reclaim::UNREACHABLE};
@@ -33,6 +34,8 @@ pub struct Activities {
     pub(super) holds_back: Vec<Class>,
     /// The names of the machines on which the operation continues even if they are paused.
     pub(super) passes_pause: BTreeSet<String>,
+    /// The names of the machines without which a failed operation would fail again.
+    pub(super) needed_for_resume: Vec<String>,
 }
 
 /// What an operation does or has done to one machine.
@@ -74,14 +77,12 @@ impl Activities {
             .iter()
             .filter_map(|entry| Some((entry.name.clone(), activity_of(operation, entry, now)?)))
             .collect();
-        if let Request::Node(NodeAction::Reset | NodeAction::Remove, node) = request
-            && let Some(machine) = &node.machine
-            && node.unreachable != Some(true)
+        if let Some(machine) = wiped_machine(request)
             && !is_over(operation)
             && operation.failure_reason().is_none()
         {
             machines
-                .entry(machine.clone())
+                .entry(machine.to_owned())
                 .or_insert(Activity::WillWipe);
         }
         let mut planned = None;
@@ -120,6 +121,7 @@ impl Activities {
                 .into_iter()
                 .filter(|class| holds_back(operation, *class))
                 .collect(),
+            needed_for_resume: machines_needed_for_resume(operation),
             passes_pause: machines_ignoring_pause(operation),
         }
     }
@@ -144,6 +146,38 @@ impl Activities {
             .get(machine)
             .or(planned.map(|(_, activity)| activity))
     }
+}
+
+fn machines_needed_for_resume(operation: &TalosOperation) -> Vec<String> {
+    if operation.failure_reason().is_none() {
+        return Vec::new();
+    }
+    let kind = Kind::of(&operation.spec);
+    // The last step of a removal deletes the TalosMachine.
+    let is_removed = |name: &str| {
+        operation.entries().iter().any(|entry| {
+            entry.name == name
+                && (entry.phase == Completed
+                    || entry.step.as_deref() == Some(Step::DeleteMachine.id()))
+        })
+    };
+    kind.machine()
+        .filter(|name| !is_removed(name))
+        .map(str::to_owned)
+        .into_iter()
+        .chain(kind.replacement().map(|block| block.replacement.clone()))
+        .collect()
+}
+
+/// Returns the name of the machine that a reset, a removal or a replacement wipes.
+fn wiped_machine(request: Request<'_>) -> Option<&str> {
+    if let Request::Node(NodeAction::Reset | NodeAction::Remove, node) = request
+        && node.unreachable != Some(true)
+    {
+        return node.machine.as_deref();
+    }
+    let block = request.kind().replacement()?;
+    (block.unreachable != Some(true)).then_some(block.machine.as_str())
 }
 
 fn machines_ignoring_pause(operation: &TalosOperation) -> BTreeSet<String> {

@@ -6,6 +6,7 @@ use super::warnings::{self, Warning};
 use super::{Assessment, Level, SCHEDULED};
 use crate::backup::wiped::deleted_restore;
 use crate::cluster::database::{is_nearly_full, percent_of_quota};
+use crate::cluster::dead_members::{Advice, DeadMembers};
 use crate::cluster::defragment::CORRUPT;
 use crate::cluster::{declares_versions, pressure, runs_ichor};
 use crate::common::text::listed;
@@ -13,8 +14,8 @@ use crate::git::tools::Tool;
 use crate::talos::address::dns_name;
 use crate::{HasConditions as _, cilium, setup::discovery};
 use ichor_crds::conditions::{
-    BOOTSTRAP_LOST, CILIUM, MAINS_POWER, MANIFESTS_DIFFER, PAUSED, PRUNED, READY, UNMANAGED_NODES,
-    UPS_WARNING, VERSIONS_DIFFER, cluster as reason,
+    BOOTSTRAP_LOST, CILIUM, DEAD_ETCD_MEMBERS, MAINS_POWER, MANIFESTS_DIFFER, PAUSED, PRUNED,
+    READY, UNMANAGED_NODES, UPS_WARNING, VERSIONS_DIFFER, cluster as reason,
 };
 use ichor_crds::{ADOPTED, EXTERNAL_BACKUP, EtcdAlarm, OperationKind, TalosCluster, YES};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
@@ -33,6 +34,10 @@ pub(super) const ORPHANS: &str = "Orphans";
 pub(super) const PARTLY_POWERED_OFF: &str = "PartlyPoweredOff";
 pub(super) const QUORUM_LOST: &str = "QuorumLost";
 pub(super) const ROTATION_UNFINISHED: &str = "RotationUnfinished";
+const CA_EXPIRED: &str = "CertificateAuthorityExpired";
+const ETCD_CORRUPT: &str = "EtcdCorrupt";
+const NO_POD_NETWORK: &str = "NoPodNetwork";
+const UPGRADE_NEEDS_MACHINES: &str = "UpgradeNeedsMachines";
 
 /// How long before its expiry a CA is reported. The alert uses the same period.
 const CA_WARNING_PERIOD: SignedDuration = SignedDuration::from_hours(90 * 24);
@@ -59,6 +64,9 @@ pub struct ClusterDigest {
     /// The findings that only an operation or an edit resolves, such as versions that differ from
     /// the spec, or an etcd that is nearly full.
     pub(super) differences: Vec<Assessment>,
+    /// Present while etcd has dead members.
+    pub(super) dead_members: Option<Assessment>,
+    pub(super) dead_member_advice: Vec<Advice>,
     /// The names of the Nodes that have `DiskPressure`.
     pub(super) full_nodes: Vec<String>,
     /// The state of the cluster's UPS. `None` while the UPS is on mains power and has no warning.
@@ -176,7 +184,15 @@ impl ClusterDigest {
             differences.push(Assessment::new(Level::Waiting, ROTATION_UNFINISHED, text));
         }
         let mut upcoming = cluster.status.iter().flat_map(|status| &status.upcoming);
+        let dead = DeadMembers::of(cluster);
         Self {
+            dead_members: cluster.condition(DEAD_ETCD_MEMBERS).map(|stored| {
+                let text = dead
+                    .as_ref()
+                    .map_or_else(|| stored.message.clone(), DeadMembers::describe);
+                Assessment::new(Level::Waiting, DEAD_ETCD_MEMBERS, text)
+            }),
+            dead_member_advice: dead.map(|dead| dead.advice(cluster)).unwrap_or_default(),
             own: assess_by_conditions(cluster).or_else(|| etcd_alarm(cluster)),
             is_managed: cluster.is_managed(),
             is_adopted: cluster.labels().contains_key(ADOPTED),
@@ -261,11 +277,7 @@ impl ClusterDigest {
             && *end <= now
         {
             let text = format!("its {name} CA expired on {}", end.strftime("%F"));
-            return Some(Assessment::new(
-                Level::Broken,
-                "CertificateAuthorityExpired",
-                text,
-            ));
+            return Some(Assessment::new(Level::Broken, CA_EXPIRED, text));
         }
         if machines.is_empty() {
             let level = if self.is_managed {
@@ -314,6 +326,7 @@ impl ClusterDigest {
     ) -> Vec<Assessment> {
         let waiting = |reason, text| Assessment::new(Level::Waiting, reason, text);
         let mut advice = Vec::from_iter(self.power.clone());
+        advice.extend(self.dead_members.clone());
         if let Some((end, authority)) = &self.first_ca_expiry
             && now < *end
             && now.duration_until(*end) < CA_WARNING_PERIOD
@@ -350,7 +363,7 @@ impl ClusterDigest {
                 "an upgrade stops at unreachable machines: {}. To skip one, set spec.upgradeHold of its TalosMachine",
                 listed(&silent)
             );
-            advice.push(waiting("UpgradeNeedsMachines", text));
+            advice.push(waiting(UPGRADE_NEEDS_MACHINES, text));
         }
         // An unfinished operation has its own item, and may resolve every difference except a
         // pause. So only the pause is reported until the operation ends.
@@ -373,7 +386,7 @@ impl ClusterDigest {
             .any(|machine| machine.lacks_pod_network)
         {
             advice.push(waiting(
-                "NoPodNetwork",
+                NO_POD_NETWORK,
                 "its Nodes are not ready until you install a CNI".to_owned(),
             ));
         }
@@ -442,7 +455,7 @@ fn assess_power(cluster: &TalosCluster) -> Option<Assessment> {
 fn etcd_alarm(cluster: &TalosCluster) -> Option<Assessment> {
     let database = cluster.status.as_ref()?.etcd.as_ref()?;
     Some(match database.alarms.iter().min()? {
-        EtcdAlarm::Corrupt => Assessment::new(Level::Broken, "EtcdCorrupt", CORRUPT),
+        EtcdAlarm::Corrupt => Assessment::new(Level::Broken, ETCD_CORRUPT, CORRUPT),
         EtcdAlarm::NoSpace => {
             let text = "etcd has the alarm NOSPACE, so Kubernetes stores no changes";
             Assessment::new(Level::Broken, ETCD_FULL, text)

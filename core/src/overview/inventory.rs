@@ -7,7 +7,10 @@ use super::warnings::Warning;
 use super::{Activities, Agenda, Assessment, Installation, Item, Level, Step};
 use crate::common::text::listed;
 use crate::operations::Class;
-use ichor_crds::conditions::machine::{CLUSTER_TRANSITIONING, OPERATION_IN_PROGRESS};
+use ichor_crds::conditions::machine::{
+    CHANGE_PENDING, CLUSTER_TRANSITIONING, IDENTITY_MISMATCH, OPERATION_IN_PROGRESS,
+    REBOOT_REQUIRED,
+};
 use ichor_crds::conditions::{READY, UNMANAGED_NODES};
 use k8s_openapi::jiff::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
@@ -54,6 +57,8 @@ pub struct Inventory {
     pub(super) machines: BTreeMap<String, MachineDigest>,
     /// The names of the approved machines, by cluster.
     members: BTreeMap<String, BTreeSet<String>>,
+    /// The names of the machines that are about to stage a change.
+    about_to_stage: BTreeSet<String>,
     /// What each operation does to machines, by the name of the operation.
     activities: BTreeMap<String, Activities>,
     /// The items of all objects except clusters and machines, by kind and name.
@@ -79,6 +84,7 @@ impl Inventory {
             clusters: BTreeMap::new(),
             machines: BTreeMap::new(),
             members: BTreeMap::new(),
+            about_to_stage: BTreeSet::new(),
             activities: BTreeMap::new(),
             others: BTreeMap::new(),
             orphans: BTreeMap::new(),
@@ -108,6 +114,9 @@ impl Inventory {
                         .entry(machine.cluster.clone())
                         .or_default()
                         .insert(name.clone());
+                }
+                if machine.is_about_to_stage {
+                    self.about_to_stage.insert(name.clone());
                 }
                 self.machines.insert(name, machine);
             }
@@ -142,6 +151,7 @@ impl Inventory {
                 self.orphans.remove(name);
             }
             MACHINE => {
+                self.about_to_stage.remove(name);
                 if let Some(machine) = self.machines.remove(name)
                     && let Some(members) = self.members.get_mut(&machine.cluster)
                 {
@@ -272,6 +282,11 @@ impl Inventory {
     /// show that a person must act.
     fn assess(&self, name: &str, machine: &MachineDigest, now: Timestamp) -> Assessment {
         let own = machine.assess(name, self.activities.values(), now);
+        if own.reason == REBOOT_REQUIRED
+            && let Some(wait) = self.awaited_staging(machine)
+        {
+            return wait;
+        }
         if !machine.is_control_plane
             || own.level != Level::InProgress
             || own.reason != CLUSTER_TRANSITIONING
@@ -290,6 +305,41 @@ impl Inventory {
             off.label
         );
         Assessment::new(Level::Waiting, CONTROL_PLANE_OFF, text)
+    }
+
+    /// Returns the state of a staged machine while others are about to stage a change, too. A
+    /// reboot would leave them out, so the only control plane might boot the change first
+    /// [order-by-harm].
+    fn awaited_staging(&self, machine: &MachineDigest) -> Option<Assessment> {
+        let others: Vec<String> = self
+            .about_to_stage
+            .iter()
+            .filter_map(|name| self.machines.get(name))
+            .filter(|other| other.cluster == machine.cluster)
+            .map(|other| other.label.clone())
+            .collect();
+        if others.is_empty() || machine.is_healthy != Some(true) || machine.verdict.is_some() {
+            return None;
+        }
+        let text = format!(
+            "its change is staged. Wait with the reboot until these machines have staged theirs: {}",
+            listed(&others)
+        );
+        Some(Assessment::new(Level::InProgress, CHANGE_PENDING, text))
+    }
+
+    /// Whether a failed operation needs a machine that is no longer approved.
+    pub(super) fn has_lost_machine(&self, operation: &str) -> bool {
+        let is_approved = |name: &String| {
+            self.machines
+                .get(name)
+                .is_some_and(|machine| machine.is_approved)
+        };
+        !self.forbidden.contains(MACHINE)
+            && self
+                .activities
+                .get(operation)
+                .is_some_and(|activities| !activities.needed_for_resume.iter().all(is_approved))
     }
 
     /// Returns the name of an operation that continues on a paused machine of a cluster.
@@ -345,7 +395,8 @@ impl Inventory {
     /// Whether a machine is off or unreachable, or may be.
     pub fn may_be_down(&self, name: &str, now: Timestamp) -> bool {
         let state = self.machine(name, now);
-        state.reason == UNREACHABLE || matches!(state.level, Level::PoweredOff | Level::NotKnown)
+        [UNREACHABLE, IDENTITY_MISMATCH].contains(&state.reason.as_str())
+            || matches!(state.level, Level::PoweredOff | Level::NotKnown)
     }
 
     pub(super) fn own_steps(&self, kind: &'static str, name: &str) -> Vec<Step> {
@@ -429,6 +480,10 @@ impl Inventory {
             .collect();
         if state.level == Level::Working && !degraded.is_empty() {
             state.message = format!("every machine is ready. Degraded: {}", listed(&degraded));
+            state = state.called(Level::Waiting.word());
+        }
+        if state.level == Level::Working && cluster.dead_members.is_some() {
+            state.message.push_str(". But etcd has a dead member");
             state = state.called(Level::Waiting.word());
         }
         self.unless_stale(state)

@@ -11,6 +11,7 @@ use crate::last_change::{
     ChangeState, LastChange, Verdict, failed_patches, has_only_failed_try, reboot_record,
 };
 use crate::machines::{LONG_WAITS, is_left_off, staged_warning};
+use crate::operations::preflight::is_about_to_stage;
 use crate::talos::calls::installation_on;
 use crate::talos::membership::{
     condition_of, has_joined, health, is_in_maintenance, is_ready, is_running, ready,
@@ -130,6 +131,7 @@ pub struct MachineDigest {
     pub(super) verdict: Option<String>,
     /// Whether the machine has staged a change that has failed on another machine.
     pub(super) is_unsafe_to_reboot: bool,
+    pub(super) is_about_to_stage: bool,
     pub(super) awaits: Awaits,
     /// Whether `tryAgain` in `spec.accept` would send a failed change to the machine.
     pub(super) offers_try_again: bool,
@@ -200,6 +202,7 @@ impl MachineDigest {
             failed_patches: failed_patches(machine),
             verdict: condition_of(machine, CHANGE_FAILED).map(|verdict| verdict.message.clone()),
             is_unsafe_to_reboot: LastChange::of(machine).unsafe_to_reboot.is_some(),
+            is_about_to_stage: is_about_to_stage(machine),
             awaits: what_change_awaits(machine),
             offers_try_again: offers_try_again(machine),
             has_role: spec.role.is_some(),

@@ -120,7 +120,11 @@ impl Inventory {
         let whole = cluster.assess_whole(&machines, now);
         let degradation = machines
             .iter()
-            .find_map(|machine| self.degradation(machine.digest)?.degraded_label());
+            .find_map(|machine| self.degradation(machine.digest)?.degraded_label())
+            .or(cluster
+                .dead_members
+                .is_some()
+                .then_some("dead member of etcd"));
         let is_broken_by_change = whole.is_none()
             && machines
                 .iter()

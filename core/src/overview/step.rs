@@ -1,6 +1,7 @@
 //! Defines a next step: one thing that a person can do, with its command and its dialog in the web
 //! UI [remedies-are-values].
 
+use crate::cluster::dead_members::Advice;
 use crate::common::text::ichor_command;
 use ichor_crds::OperationKind;
 
@@ -19,6 +20,8 @@ pub struct Step {
 enum Command {
     Ichor(String),
     Kubectl(String),
+    /// A whole command line, which needs no namespace.
+    Line(String),
 }
 
 /// A part of the web UI that carries out a step.
@@ -85,6 +88,7 @@ impl Step {
         Some(match self.command.as_ref()? {
             Command::Ichor(arguments) => ichor_command(arguments, namespace),
             Command::Kubectl(arguments) => format!("kubectl {arguments} -n {namespace}"),
+            Command::Line(line) => line.clone(),
         })
     }
 
@@ -93,6 +97,15 @@ impl Step {
         match self.command(namespace) {
             Some(command) => format!("{}: {command}", self.text),
             None => format!("{}.", self.text),
+        }
+    }
+}
+
+impl From<Advice> for Step {
+    fn from(advice: Advice) -> Self {
+        Self {
+            command: Some(Command::Line(advice.command)),
+            ..Self::say(advice.text)
         }
     }
 }

@@ -13,7 +13,7 @@ use super::list::NODES_MAX;
 use super::object::{NAME_MAX, Node};
 use super::{AccessRefused, NODES, Nodes};
 use crate::runtime::clock;
-use ichor_core::cluster::nodes::NodeList;
+use ichor_core::cluster::nodes::{NodeList, ReadyNode};
 use ichor_core::talos::identity::has_uuid_of;
 use ichor_crds::SystemUuid;
 use ichor_crds::text::{bounded, quoted};
@@ -61,18 +61,38 @@ impl Listing {
 impl Nodes {
     /// Lists all Nodes with their system UUIDs, and which of them have disk pressure.
     pub async fn node_list(&self) -> Result<NodeList, AccessRefused> {
+        /// Maximum number of addresses that are kept for one Node.
+        const ADDRESSES_MAX: usize = 8;
         let mut full = Vec::new();
+        let mut ready = Vec::new();
         let keep = |node: Node| {
             let name = bounded(&node.metadata.name, NAME_MAX);
             if node.has_disk_pressure() {
                 full.push(name.clone());
+            }
+            if node.reports_ready("True") {
+                let addresses = node
+                    .status
+                    .addresses
+                    .iter()
+                    .filter_map(|entry| entry.address.parse().ok())
+                    .take(ADDRESSES_MAX)
+                    .collect();
+                ready.push(ReadyNode {
+                    name: name.clone(),
+                    addresses,
+                });
             }
             Some((name, bounded(&node.status.node_info.system_uuid, 64)))
         };
         let identities = self
             .list(NODES, ListParams::default(), NODES_MAX, keep)
             .await?;
-        Ok(NodeList { identities, full })
+        Ok(NodeList {
+            identities,
+            full,
+            ready,
+        })
     }
 
     /// Looks for a Node other than `node` with the system UUID `machine`, and returns its quoted

@@ -9,6 +9,7 @@ use crate::kit::Key;
 use crate::runtime::clock;
 use futures::StreamExt as _;
 use ichor_certs::Role;
+use ichor_core::cluster::dead_members::DeadMembers;
 use ichor_core::cluster::etcd::{Candidate, Etcd, Member, Replies, conclude, hex};
 use ichor_core::machines::is_locked_out;
 use ichor_core::machines::may_be_joining;
@@ -52,6 +53,11 @@ impl Machines {
         etcd.alone = managed.is_some() && addresses.is_empty();
         etcd.joining = managed.and_then(|cluster| self.joining(&cluster.name, &addresses));
         etcd.locked_out = managed.and_then(|cluster| self.locked_out(&cluster.name));
+        etcd.dead_advice = managed.and_then(|cluster| {
+            let unhealthy = etcd.members.iter().filter(|member| !member.healthy);
+            let dead = DeadMembers::among(&cluster.object, unhealthy.map(|member| &member.id))?;
+            Some(dead.paragraphs(&cluster.object).join(". "))
+        });
         Ok(etcd)
     }
 

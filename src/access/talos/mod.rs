@@ -19,6 +19,7 @@ mod installation;
 mod machines;
 mod maintenance;
 mod member;
+mod memberships;
 mod moved;
 mod nodes;
 mod orders;

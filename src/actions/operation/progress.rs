@@ -4,6 +4,7 @@ use super::request::kind_name;
 use crate::actions::text::rows::visible;
 use crate::actions::text::{clock, columns, words};
 use crate::runtime::clock::elapsed;
+use ichor_core::OperationExt as _;
 use ichor_core::operations::{Kind, Request, stage_titles};
 use ichor_core::operations::{step_label, was_not_asked};
 use ichor_core::overview::operation::{failure, phase, word};
@@ -130,7 +131,8 @@ pub fn title(operation: &TalosOperation) -> String {
     let mut machines = operation.status.iter().flat_map(|it| &it.machines);
     let hostname = machines
         .find(|it| it.name == about)
-        .and_then(|it| it.hostname.as_deref());
+        .and_then(|it| it.hostname.as_deref())
+        .or(operation.replaced_hostname());
     format!("{title} {}", hostname.unwrap_or(about))
 }
 
@@ -146,7 +148,7 @@ fn subject(operation: &TalosOperation) -> String {
     let from = status.and_then(|status| status.from_version.as_ref());
     let from = from.map(|from| format!("{from} → ")).unwrap_or_default();
     let kind = kind_name(spec.kind);
-    match about(operation) {
+    match operation.replaced_hostname().or(about(operation)) {
         Some(about) => format!("{kind} {from}{about}"),
         None => kind,
     }

@@ -111,6 +111,7 @@ mod tests {
             "  failed      worker-7 did not return within 10m",
             "",
             "  next        After fixing the cause: ichor operation resume reboot-x7k2p9wd",
+            "              If the cause cannot be fixed: ichor operation cancel reboot-x7k2p9wd",
         ];
         assert_eq!(lines(&status), want);
     }

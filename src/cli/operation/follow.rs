@@ -209,7 +209,8 @@ mod tests {
                 failed,
                 Some((
                     "paused    the step failed: worker-7 did not return within 10m. After fixing the cause:\n\
-                     \x20           ichor operation resume reboot-x7k2p9wd",
+                     \x20           ichor operation resume reboot-x7k2p9wd\n\
+                     \x20         If the cause cannot be fixed: ichor operation cancel reboot-x7k2p9wd",
                     Outcome::Waiting,
                 )),
             ),

@@ -9,6 +9,7 @@ use crate::kit::digest::{Digest, digest};
 use crate::kit::memory::Memory;
 use crate::runtime::clock;
 use ichor_core::cilium::{ControlPlane, PodNetwork};
+use ichor_core::cluster::dead_members;
 use ichor_core::cluster::nodes::NodeList;
 use ichor_core::last_change::trial_record;
 use ichor_core::machines::is_running;
@@ -201,16 +202,28 @@ pub async fn cilium(
     Ok((found, control_plane))
 }
 
-/// Lists the cluster's Nodes.
-pub async fn nodes(services: Arc<Services>, cluster: String) -> Result<NodeList, String> {
-    let cluster = services
-        .machines
+/// The Nodes of a cluster, and the members of its etcd.
+pub struct NodesAndMembers {
+    pub nodes: NodeList,
+    /// `None` if no control plane lists the members.
+    pub etcd: Option<dead_members::Reading>,
+}
+
+/// Lists the cluster's Nodes, and the members of its etcd.
+pub async fn nodes(
+    services: Arc<Services>,
+    cluster: String,
+    control_planes: Vec<TalosMachine>,
+) -> Result<NodesAndMembers, String> {
+    let machines = &services.machines;
+    let cluster = machines
         .visited(&cluster)
         .await
         .map_err(ReadError::message)?;
-    services
-        .machines
+    let nodes = machines
         .all_nodes(&cluster)
         .await
-        .map_err(|error| error.to_string())
+        .map_err(|error| error.to_string())?;
+    let etcd = Box::pin(machines.memberships(&cluster, &control_planes)).await;
+    Ok(NodesAndMembers { nodes, etcd })
 }

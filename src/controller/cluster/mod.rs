@@ -3,6 +3,7 @@
 
 mod looks;
 mod metrics;
+mod nodes;
 
 pub use metrics::ClusterMetrics as Metrics;
 
@@ -18,10 +19,8 @@ use crate::runtime::clock;
 use ichor_core::Notice;
 use ichor_core::backup::wiped::{self, EtcdState};
 use ichor_core::cilium::{self, ControlPlane, PodNetwork};
-use ichor_core::cluster::{
-    Secrets, add_health, affects_health, notices, report, unmanaged, unmanaged_nodes, versions,
-};
-use ichor_core::cluster::{database, nodes::NodeList, pressure, vip};
+use ichor_core::cluster::{Secrets, add_health, affects_health, notices, report, versions};
+use ichor_core::cluster::{database, pressure, vip};
 use ichor_core::common::applied::is_applied;
 use ichor_core::common::text::remote;
 use ichor_core::config::rotation;
@@ -31,8 +30,8 @@ use ichor_core::machines::{configures_machines, is_running, keys_differ, keys_ha
 use ichor_core::operations::{blocked, is_over, reboot_policy};
 use ichor_core::policies::{self, POLICIES};
 use ichor_crds::{
-    ManifestObject, TalosCluster, TalosClusterStatus, TalosConfigPatch, TalosMachine,
-    TalosOperation, TalosStorage,
+    MachineReclaim, ManifestObject, TalosCluster, TalosClusterStatus, TalosConfigPatch,
+    TalosMachine, TalosOperation, TalosStorage,
 };
 use ichor_machineconfig::Keys;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
@@ -57,13 +56,6 @@ const WORKERS: u16 = 1;
 #[group(id = "cluster")]
 pub struct Args {}
 
-/// Time between two readings of the Nodes, while some have no machine.
-const STRAYS_AGAIN: Duration = Duration::from_mins(1);
-/// The same in a small cluster. Kubernetes cannot select the Nodes that have `DiskPressure`, so a large one is read rarely.
-const NODES_AGAIN: Duration = Duration::from_mins(2);
-/// Maximum number of machines in a small cluster.
-const SMALL: usize = 100;
-
 /// Name of the controller in metrics.
 pub const NAME: &str = TalosCluster::NAME;
 
@@ -81,6 +73,7 @@ pub fn add(_: &Args, metrics: &Metrics, manager: &mut Manager, services: &Arc<Se
         events: manager.events.clone(),
         machines: manager.store(),
         operations: manager.store(),
+        reclaims: manager.store(),
         patches: manager.store(),
         storages: manager.store(),
         new_operations: manager.api(),
@@ -180,12 +173,13 @@ struct ClusterReconciler {
     events: Events,
     machines: Store<TalosMachine>,
     operations: Store<TalosOperation>,
+    reclaims: Store<MachineReclaim>,
     patches: Store<TalosConfigPatch>,
     storages: Store<TalosStorage>,
     new_operations: Api<TalosOperation>,
     manifests: Arc<BackgroundReads<Vec<ManifestObject>>>,
     cilium: Arc<BackgroundReads<(PodNetwork, ControlPlane)>>,
-    nodes: Arc<BackgroundReads<NodeList>>,
+    nodes: Arc<BackgroundReads<looks::NodesAndMembers>>,
     /// The clusters that this process has seen without an automatic handover, and when it began.
     known: Memory<()>,
     since: Timestamp,
@@ -252,7 +246,7 @@ impl ClusterReconciler {
         let seen = source.and_then(|it| self.read_objects(&mut status, &cluster, it, &operations));
         let reads_nodes = is_usable && approved.iter().copied().any(is_running);
         if reads_nodes {
-            self.read_nodes(&mut status, &cluster, &machines);
+            self.read_nodes(&mut status, &cluster, &machines, &operations);
         } else {
             pressure::report(&mut status, &cluster, &[], clock::now());
         }
@@ -299,7 +293,7 @@ impl ClusterReconciler {
             again = again.min(self.services.recheck);
         }
         if reads_nodes {
-            again = again.min(Self::nodes_interval(&status, &machines));
+            again = again.min(self.nodes_interval(&status, &machines));
         }
         let next = Next::After(again);
         status::write(&self.api, &self.events, &**cluster, status, next).await?;
@@ -373,46 +367,6 @@ impl ClusterReconciler {
         let read = || looks::cilium(services(), name.clone(), source.clone());
         self.cilium
             .cached_or_start(name.clone(), (state, again), read)
-    }
-
-    /// Reports the Nodes that are short of disk space, and those that an adoption has left out, or that have joined without Ichor.
-    fn read_nodes(
-        &self,
-        status: &mut TalosClusterStatus,
-        cluster: &TalosCluster,
-        machines: &[&TalosMachine],
-    ) {
-        // The Node of a removed machine may be gone, too.
-        let state = digest((
-            &cluster.metadata.uid,
-            cluster.metadata.generation,
-            machines.len(),
-        ));
-        let read = || looks::nodes(Arc::clone(&self.services), cluster.name_any());
-        // The next reconcile may come a little early.
-        let again = Self::nodes_interval(status, machines) * 3 / 4;
-        let seen = self
-            .nodes
-            .cached_or_start(cluster.name_any(), (state, again), read);
-        let Some(Ok(nodes)) = seen.as_deref() else {
-            return;
-        };
-        pressure::report(status, cluster, &nodes.full, clock::now());
-        if cluster.is_managed() && !cluster.spec.bootstrap {
-            let strays = unmanaged::find_nodes(&nodes.identities, machines);
-            unmanaged::report(status, cluster, &strays, clock::now());
-        }
-    }
-
-    /// Nodes are not watched, and the report must end soon after a person has deleted or reclaimed one.
-    fn nodes_interval(status: &TalosClusterStatus, machines: &[&TalosMachine]) -> Duration {
-        if unmanaged_nodes(status).is_some() {
-            STRAYS_AGAIN
-        } else if machines.len() <= SMALL {
-            NODES_AGAIN
-        } else {
-            REREAD
-        }
     }
 
     /// Whether this process has seen the creation of the cluster, or has seen it without an automatic handover.

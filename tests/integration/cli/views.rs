@@ -217,7 +217,7 @@ async fn the_removal_of_a_dead_machine_has_advice_that_works(admin: &Kubectl) ->
     let advice = [
         "its Pods may run twice",
         "cancel this operation",
-        "with --unreachable",
+        "without a wipe: ichor machine remove",
     ];
     let remove = async |flags: &[&str]| {
         run(
@@ -228,7 +228,11 @@ async fn the_removal_of_a_dead_machine_has_advice_that_works(admin: &Kubectl) ->
         .await
     };
     check_output(&remove(&[]).await?, 0, &advice)?;
-    check_output(&status_with(admin, "with --unreachable").await?, 1, &advice)?;
+    check_output(
+        &status_with(admin, "its Pods may run twice").await?,
+        1,
+        &advice,
+    )?;
     check_output(
         &ichor_as(admin, "machine show failed").await?,
         0,

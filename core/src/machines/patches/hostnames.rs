@@ -95,7 +95,7 @@ pub fn check<'a, 'm>(
     match rivals.min() {
         None => Ok(()),
         Some((other, source)) => Err(format!(
-            "host name {shown} is taken: approved machine {other} is also Node {node:?} ({source}); use another name, or delete that TalosMachine if its machine is gone"
+            "host name {shown} is taken: approved machine {other} is also Node {node:?} ({source}); use another name. Only if that machine is destroyed or stays off: ichor machine remove {other} --unreachable"
         )),
     }
 }

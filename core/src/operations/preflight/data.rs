@@ -4,13 +4,43 @@
 //! which of its volumes are kept.
 
 use super::{Facts, Finding, Hold, Readings};
+use crate::cluster::access::is_approved_control_plane;
 use crate::cluster::volumes::{Fate, Impact, UNKNOWN, by_certainty};
+use crate::operations::{NodeAction, Request};
 use ichor_crds::Snapshot;
 
 /// Maximum number of PVCs that a message names.
 const SHOWN_MAX: usize = 200;
 const MAY_BE_LOST: &str = "these PVCs MAY LOSE THEIR DATA";
 const NOT_KNOWN: &str = "it is NOT KNOWN whether PVCs lose their last copy";
+
+/// Warns if a reset or a removal takes the only approved control plane. The step refuses that
+/// without `force`, but only after the user has confirmed the plan.
+pub(super) fn last_control_plane(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
+    let Request::Node(NodeAction::Reset | NodeAction::Remove, node) = facts.request() else {
+        return Vec::new();
+    };
+    let control_planes: Vec<_> = facts
+        .machines
+        .iter()
+        .filter(|machine| is_approved_control_plane(machine))
+        .collect();
+    let [only] = control_planes[..] else {
+        return Vec::new();
+    };
+    if only.metadata.name != node.machine {
+        return Vec::new();
+    }
+    let refusal = if node.force == Some(true) {
+        ""
+    } else {
+        ". Ichor refuses that without --force"
+    };
+    vec![Finding::warning(format!(
+        "{} is the last control plane that Ichor knows. Unless etcd has another member, the cluster ends with it, and all Kubernetes objects are lost{refusal}",
+        only.label()
+    ))]
+}
 
 /// Requires a confirmation for each PVC whose last copy the plan wipes. If the PVCs could not be
 /// read, a restore uses the list of PVCs that was stored with a snapshot.

@@ -26,6 +26,7 @@ pub use facts::{Facts, Reading, Readings, RunningEndpoint};
 pub use held::{accepted, hold, is_held, needs_preflight, unaccepted, unconfirmed_claims};
 pub(crate) use images::image_change_findings;
 pub use images::overlay_change;
+pub use staged::is_about_to_stage;
 
 use crate::common::text::listed;
 use ichor_crds::Acceptance;
@@ -34,7 +35,7 @@ type Check = fn(&Facts<'_>, &Readings) -> Vec<Finding>;
 
 /// The checks, in the order in which a plan shows their findings. Data loss comes last, so that it
 /// appears right above the prompt for confirmation.
-const CHECKS: [Check; 27] = [
+const CHECKS: [Check; 29] = [
     request::downgrade,
     kubernetes::removed_apis,
     kubernetes::components,
@@ -57,10 +58,12 @@ const CHECKS: [Check; 27] = [
     staged::failed_changes,
     staged::installed_versions,
     staged::etcd_of_only_control_plane,
+    staged::not_yet_staged,
     staged::power_offs,
     drain::last_healthy_node,
     drain::closed_budgets,
     drain::storage_guards,
+    data::last_control_plane,
     data::lost_claims,
 ];
 

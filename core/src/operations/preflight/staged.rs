@@ -2,15 +2,17 @@
 //! cancelled upgrade has installed.
 
 use super::{Facts, Finding, Hold, Readings, by_machine};
-use crate::MachineExt as _;
 use crate::config::image::Installer;
 use crate::config::sections;
-use crate::last_change::{ChangeState, unproven_content};
+use crate::last_change::{ChangeState, trial_record, unproven_content};
 use crate::machines::change::gate;
 use crate::machines::staged_warning;
-use crate::operations::Kind;
 use crate::operations::steps::Step;
+use crate::operations::{Kind, Request};
 use crate::talos::calls::installation_on;
+use crate::talos::membership::ready;
+use crate::{HasConditions as _, MachineExt as _};
+use ichor_crds::conditions::{NEEDS_REBOOT, machine as reason};
 use ichor_crds::{Acceptance, TalosMachine};
 
 /// Holds a reboot that would activate a change that has failed on another machine [one-gate]. Only
@@ -69,6 +71,43 @@ pub(super) fn etcd_of_only_control_plane(facts: &Facts<'_>, _: &Readings) -> Vec
         .rebooted()
         .filter(|machine| machine.is_control_plane() && has_staged_etcd(machine));
     by_machine(affected.map(|machine| (machine.label(), Finding::warning(text))))
+}
+
+/// Names the machines that a rolling reboot misses, because they have not staged their change yet.
+pub(super) fn not_yet_staged(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
+    if !matches!(facts.request(), Request::RollingReboot(_)) {
+        return Vec::new();
+    }
+    let text = "a change is about to be staged there, and this reboot may miss it. If you wait until the status advises the reboot, a worker can boot the change first";
+    let late = facts
+        .machines
+        .iter()
+        .filter(|machine| is_about_to_stage(machine));
+    by_machine(late.map(|machine| (machine.label(), Finding::warning(text))))
+}
+
+/// Whether a machine will stage a change within minutes, without help. It waits for the end of a
+/// commit, or for the trial of its last change. A machine in try mode is not compared with its
+/// objects, so it may have such a change, too.
+pub fn is_about_to_stage(machine: &TalosMachine) -> bool {
+    let Some(ready) = ready(machine) else {
+        return false;
+    };
+    let state = ChangeState::of(machine);
+    let awaits_person = machine
+        .status
+        .iter()
+        .any(|status| !status.awaiting_acceptance.is_empty());
+    let is_on_trial = trial_record(machine).is_some() && !state.is_judged();
+    let waits = ready.reason == reason::CHANGE_PENDING
+        || (ready.reason == reason::CLUSTER_TRANSITIONING && is_on_trial && !awaits_person);
+    let is_trying = [
+        reason::TRYING_API_SERVER,
+        reason::TRYING_KUBELET,
+        reason::TRYING_NETWORK,
+    ]
+    .contains(&ready.reason.as_str());
+    is_trying || (waits && machine.condition(NEEDS_REBOOT).is_some())
 }
 
 fn has_staged_etcd(machine: &TalosMachine) -> bool {

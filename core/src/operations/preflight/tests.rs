@@ -788,3 +788,43 @@ fn subnets_without_an_address_hold_a_reboot_and_an_upgrade_but_no_revert() {
         assert_eq!(accepted.contains(&entry), want, "{request} {subnets:?}");
     }
 }
+
+#[test]
+fn the_plan_says_that_the_cluster_ends_with_its_last_control_plane() {
+    for (kind, control_planes, is_said) in [
+        ("remove", 1, true),
+        ("reset", 1, true),
+        ("remove", 2, false),
+        ("reboot", 1, false),
+    ] {
+        let mut case = Case::new(on_a(kind));
+        for machine in &mut case.facts.machines[..control_planes] {
+            machine.spec.role = Some(ichor_crds::MachineRole::ControlPlane);
+        }
+        let plan = texts(&case.in_the_plan()).join("\n");
+        assert_eq!(
+            plan.contains("the cluster ends with it"),
+            is_said,
+            "{kind}: {plan}"
+        );
+    }
+}
+
+#[test]
+fn a_reboot_names_the_machine_that_is_about_to_stage_and_is_not_held() {
+    let mut case = Case::new(json!({"kind": "reboot", "rollingReboot": {"onlyRequired": true}}))
+        .with_staged_change();
+    let conditions = &mut case.facts.machines[1]
+        .status
+        .get_or_insert_default()
+        .conditions;
+    for (kind, is_true, reason) in [
+        ("Ready", false, "ChangePending"),
+        ("NeedsReboot", true, "NeedsReboot"),
+    ] {
+        ichor_crds::condition(conditions, kind, is_true, reason, "", None, case.facts.now);
+    }
+    let plan = texts(&case.in_the_plan()).join("\n");
+    assert!(plan.contains("b: a change is about to be staged"), "{plan}");
+    assert!(!case.reconcile());
+}

@@ -10,7 +10,7 @@ use crate::overview::cluster::{
 use crate::overview::inventory::CLUSTER;
 use crate::overview::machine::UNREPORTED;
 use crate::overview::{Assessment, ClusterDigest, Dialog, Inventory, Level, Step};
-use ichor_crds::conditions::{POWERED_OFF, cluster as cause};
+use ichor_crds::conditions::{DEAD_ETCD_MEMBERS, POWERED_OFF, cluster as cause};
 use ichor_crds::{BUNDLE_KEY, OperationKind, RETRY, YES};
 use k8s_openapi::jiff::Timestamp;
 
@@ -35,10 +35,11 @@ impl Inventory {
         let first_other = items.iter().position(|item| item.kind != CLUSTER);
         let mut steps = Vec::new();
         for (index, item) in items.iter().enumerate() {
-            let item_steps = self.steps(item, now);
+            let mut item_steps = self.steps(item, now);
             if Some(index) == first_other && item_steps.is_empty() {
                 steps.push(Step::ichor("To see what needs you, and why", "status"));
             } else if Some(index) == first_other || item.kind == CLUSTER {
+                item_steps.retain(|step| !steps.contains(step));
                 steps.extend(item_steps);
             }
         }
@@ -82,6 +83,18 @@ impl Inventory {
                     ),
                 ];
             }
+            DEAD_ETCD_MEMBERS => {
+                return cluster
+                    .dead_member_advice
+                    .iter()
+                    .cloned()
+                    .map(Step::from)
+                    .collect();
+            }
+            cause::PRUNED | cause::FILES_DELETED | cause::ALL_DELETED => {
+                return self.acceptance_row(name);
+            }
+            cause::PAUSED => self.unpause_cluster_step(name),
             ETCD_FULL | ETCD_NEARLY_FULL => {
                 let defragment = Step::ichor(
                     "To release unused space, and end the alarm if there is one",
@@ -127,6 +140,22 @@ impl Inventory {
             kind => return self.warning_row(name, kind),
         };
         vec![step]
+    }
+
+    /// Returns the step that ends the pause of a cluster. It names a wipe that would then begin.
+    pub(super) fn unpause_cluster_step(&self, name: &str) -> Step {
+        let effect = self.members(name).find_map(|(machine, digest)| {
+            let operation = self.planned_wipe(machine)?;
+            Some(format!(
+                ", and let operation {operation} wipe the machine {}",
+                digest.label
+            ))
+        });
+        Step::say(format!(
+            "To continue{}, remove spec.paused from the {CLUSTER}{}",
+            effect.unwrap_or_default(),
+            in_git(self.clusters.get(name).and_then(|cluster| cluster.tool))
+        ))
     }
 
     /// Returns the steps for the warnings of this kind about the machines of a cluster.

@@ -3,7 +3,7 @@
 use super::wording::{in_git, not_known_step, unreported};
 use crate::operations::Class;
 use crate::operations::steps::{ADVICE_IF_MACHINE_STAYS_DOWN, ADVICE_IF_TALOS_HANGS};
-use crate::overview::inventory::{CLUSTER, CONTROL_PLANE_OFF, MACHINE, OPERATION};
+use crate::overview::inventory::{CONTROL_PLANE_OFF, MACHINE, OPERATION};
 use crate::overview::machine::{AWAITS_APPROVAL, Awaits, UNREACHABLE, UNREPORTED};
 use crate::overview::warnings::Warning;
 use crate::overview::{
@@ -15,6 +15,9 @@ use k8s_openapi::jiff::Timestamp;
 
 const COMPARE_AND_APPROVE: &str =
     "Open the console of the machine to compare its fingerprint, and approve the machine";
+const POWER_ON: &str = "If the machine is off, for example after a shutdown, power it on";
+const FOLLOW_MACHINE: &str =
+    "If the machine only has a new address or UUID, follow the advice in the message";
 const REPAIR_FIREWALL: &str = "If there is no other machine, repair the firewall with talosctl (docs/guides/own-cluster-down.md)";
 
 impl Inventory {
@@ -97,9 +100,10 @@ impl Inventory {
             ),
             _ if state.level == Level::Working => {
                 let warnings = self.warnings(machine);
-                return warnings
-                    .iter()
-                    .filter_map(Warning::step)
+                return self
+                    .show_wipe_step(name)
+                    .into_iter()
+                    .chain(warnings.iter().filter_map(Warning::step))
                     .chain(self.ready_row(name, machine))
                     .collect();
             }
@@ -111,9 +115,10 @@ impl Inventory {
             ),
             LOCKED_OUT => Step::say(REPAIR_FIREWALL),
             reason::PAUSED => self.unpause_step(name, machine),
-            CONTROL_PLANE_OFF => {
-                Step::say("Power on that control plane, or remove it if it is gone for good")
-            }
+            CONTROL_PLANE_OFF => Step::ichor(
+                "Power on that control plane. Only if it is destroyed or stays off, remove it",
+                format!("machine remove NAME --cluster {cluster} --unreachable"),
+            ),
             _ if needs_person
                 && (machine.has_failed_change || machine.awaits == Awaits::FailedChange) =>
             {
@@ -145,7 +150,10 @@ impl Inventory {
                 format!("cluster show {cluster}"),
             ),
             UNREACHABLE if machine.boots_new_talos => hanging_boot_step(),
-            UNREACHABLE => return self.unreachable_row(name, machine, now),
+            UNREACHABLE => return self.unreachable_row(POWER_ON, name, machine, now),
+            reason::IDENTITY_MISMATCH => {
+                return self.unreachable_row(FOLLOW_MACHINE, name, machine, now);
+            }
             _ => return Vec::new(),
         };
         vec![step]
@@ -180,10 +188,16 @@ impl Inventory {
         }]
     }
 
-    fn unreachable_row(&self, name: &str, machine: &MachineDigest, now: Timestamp) -> Vec<Step> {
-        let mut steps = vec![Step::say(
-            "If the machine is off, for example after a shutdown, power it on",
-        )];
+    /// Returns the steps for a machine that is not at its address. Ichor cannot know whether the
+    /// machine is gone, so `recovery` comes before its removal.
+    fn unreachable_row(
+        &self,
+        recovery: &str,
+        name: &str,
+        machine: &MachineDigest,
+        now: Timestamp,
+    ) -> Vec<Step> {
+        let mut steps = vec![Step::say(recovery)];
         let levels = self.machine_levels(&machine.cluster, now);
         // A removal needs a working control plane. It is also not offered if the user cannot read
         // operations, because an operation may be rebooting the machine.
@@ -193,13 +207,25 @@ impl Inventory {
             && !self.forbidden.contains(OPERATION);
         if can_remove {
             let remove = Step::ichor(
-                "Only if it is gone for good",
+                "Only if it is destroyed or stays off",
                 format!(
                     "machine remove {} --unreachable",
                     self.machine_arguments(name)
                 ),
             );
             steps.push(self.unless_blocked(&machine.cluster, Class::Direct, remove));
+        } else if machine.is_control_plane
+            && levels
+                .iter()
+                .filter(|other| other.digest.is_control_plane)
+                .count()
+                == 1
+            && !self.forbidden.contains(OPERATION)
+        {
+            steps.push(Step::ichor(
+                "It is the only control plane. Only if it is destroyed, restore etcd on a new machine",
+                "backup restore --help",
+            ));
         }
         steps
     }
@@ -213,6 +239,15 @@ impl Inventory {
             self.label(name)
         );
         Some(Step::ichor(text, format!("operation cancel {operation}")))
+    }
+
+    /// Returns the step that names a pending wipe of a machine that works.
+    fn show_wipe_step(&self, name: &str) -> Option<Step> {
+        let operation = self.planned_wipe(name)?;
+        Some(Step::ichor(
+            "An operation will wipe this machine. To see it",
+            format!("operation show {operation}"),
+        ))
     }
 
     /// Returns the step that approves a machine. If the machine has no role yet, the command
@@ -233,19 +268,16 @@ impl Inventory {
     }
 
     pub(super) fn unpause_step(&self, name: &str, machine: &MachineDigest) -> Step {
-        let cluster = self.clusters.get(&machine.cluster);
-        let (kind, tool) = if machine.is_paused {
-            (MACHINE, machine.tool)
-        } else {
-            (CLUSTER, cluster.and_then(|cluster| cluster.tool))
-        };
+        if !machine.is_paused {
+            return self.unpause_cluster_step(&machine.cluster);
+        }
         let effect = match self.planned_wipe(name) {
             Some(operation) => format!(", and let operation {operation} wipe the machine"),
             None => String::new(),
         };
         Step::say(format!(
-            "To continue{effect}, remove spec.paused from the {kind}{}",
-            in_git(tool)
+            "To continue{effect}, remove spec.paused from the {MACHINE}{}",
+            in_git(machine.tool)
         ))
     }
 }

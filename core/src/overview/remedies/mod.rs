@@ -2,9 +2,14 @@
 //! [remedies-are-values].
 //!
 //! `ichor status`, `show` and the web UI print these steps. Each `*_row` function returns the steps
-//! for some states. A state without a row has its remedy in its message, or needs none.
+//! for some states. A state without a row has its remedy in its message, or needs none, and
+//! `coverage_tests.rs` must list it as such.
 
 mod cluster;
+#[cfg(test)]
+mod coverage_tests;
+#[cfg(test)]
+mod gone_tests;
 mod machine;
 mod operation;
 mod patch;
@@ -44,6 +49,10 @@ impl Inventory {
                     "Check the API servers, and that the DNS record {record} points to a running control plane. {GOES_ON}"
                 ))]
             }
+            (OPERATION, _) if self.has_lost_machine(name) => vec![Step::ichor(
+                "Its machine is no longer approved, so a resume would fail again. To cancel it",
+                format!("operation cancel {name}"),
+            )],
             (OPERATION, _) => self.own_steps(OPERATION, name),
             (PATCH, CHANGE_FAILED) => self.own_steps(PATCH, name),
             (RECLAIM, _) => {

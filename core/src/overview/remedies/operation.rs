@@ -5,7 +5,7 @@ use super::wording::{GOES_ON, in_git};
 use crate::git::tools::Tool;
 use crate::operations::preflight::{unaccepted, unconfirmed_claims};
 use crate::operations::queue::waiting_reason;
-use crate::operations::{Request, wipe};
+use crate::operations::{Kind, Request, wipe};
 use crate::overview::inventory::{CLUSTER, MACHINE};
 use crate::overview::machine::UNREACHABLE;
 use crate::overview::operation::{self, State};
@@ -17,6 +17,10 @@ use ichor_crds::conditions::reclaim::KUBERNETES_UNAVAILABLE;
 use ichor_crds::conditions::{PULL_KEEPS_FAILING, machine as reason};
 use ichor_crds::{Acceptance, COPIED, OperationKind, TalosOperation};
 use kube::ResourceExt as _;
+
+/// The step for a wait that has no row of its own.
+pub(super) const FIX_THE_CAUSE: &str = "Fix the cause in the message";
+const NOTHING_DESTROYED: &str = "It has destroyed nothing so far. To cancel it";
 
 impl State<'_> {
     /// Returns what a person can do next with the operation.
@@ -33,18 +37,6 @@ pub fn operation_steps(state: State<'_>, object: &TalosOperation) -> Vec<Step> {
     let name = object.name_any();
     let step = |text: &str, verb: &str| Step::ichor(text, format!("operation {verb} {name}"));
     let destroys = wipe::effect_of_resume(object);
-    let resume = match &destroys {
-        Some(effect) => step(
-            &format!("To {effect}, fix the cause and resume it"),
-            "resume",
-        ),
-        None => step("After fixing the cause", "resume"),
-    };
-    let after_failure = if wipe::is_yet_to_begin(object) {
-        vec![cancel_step(object), resume]
-    } else {
-        vec![resume]
-    };
     vec![match state {
         State::Working if let Some(impasse) = operation::impasse(object) => {
             return impasse_row(impasse.reason, object);
@@ -65,7 +57,7 @@ pub fn operation_steps(state: State<'_>, object: &TalosOperation) -> Vec<Step> {
                 step("If a machine never stops or never returns", "cancel"),
             ];
         }
-        State::Paused if operation::failure(object).is_some() => return after_failure,
+        State::Paused if operation::failure(object).is_some() => return failure_row(object),
         State::Paused => match &destroys {
             Some(effect) => step(&format!("To continue, and {effect}"), "resume"),
             None => step("To continue", "resume"),
@@ -84,7 +76,7 @@ pub fn operation_steps(state: State<'_>, object: &TalosOperation) -> Vec<Step> {
                 .iter()
                 .any(|finding| finding.setting == Acceptance::FAILING_CONTROLLER);
             let mut steps = if operation::failure(object).is_some() {
-                after_failure
+                failure_row(object)
             } else if may_not_boot {
                 vec![Step::say(
                     "Correct the setting that Talos cannot use. The operation then goes on",
@@ -95,7 +87,7 @@ pub fn operation_steps(state: State<'_>, object: &TalosOperation) -> Vec<Step> {
             steps.push(step("To go on anyway", "confirm"));
             return steps;
         }
-        State::Failed(_) => return after_failure,
+        State::Failed(_) => return failure_row(object),
         State::Copied => Step::kubectl(
             if Tool::of(&object.metadata).is_some() {
                 "It repeats an earlier request, so Ichor does not carry it out. Remove its file from Git. To carry it out instead"
@@ -111,6 +103,23 @@ pub fn operation_steps(state: State<'_>, object: &TalosOperation) -> Vec<Step> {
     }]
 }
 
+/// Returns the steps for an operation whose step has failed.
+fn failure_row(object: &TalosOperation) -> Vec<Step> {
+    let text = match wipe::effect_of_resume(object) {
+        Some(effect) => format!("To {effect}, fix the cause and resume it"),
+        None => "After fixing the cause".to_owned(),
+    };
+    let resume = Step::ichor(text, format!("operation resume {}", object.name_any()));
+    if wipe::is_yet_to_begin(object) {
+        vec![cancel_step(NOTHING_DESTROYED, object), resume]
+    } else if Kind::of(&object.spec).wipes() {
+        // A wipe that is cancelled halfway leaves its machine or its cluster broken.
+        vec![resume]
+    } else {
+        vec![resume, cancel_step("If the cause cannot be fixed", object)]
+    }
+}
+
 /// Returns the steps for an operation whose wait only a person can end.
 fn impasse_row(cause: &str, object: &TalosOperation) -> Vec<Step> {
     let cluster = &object.spec.cluster_ref.name;
@@ -119,6 +128,12 @@ fn impasse_row(cause: &str, object: &TalosOperation) -> Vec<Step> {
         TWO_CONTROL_PLANES => return by_hand_row(object),
         CLUSTER_PAUSED => return paused_row(CLUSTER, object),
         MACHINE_PAUSED => return paused_row(MACHINE, object),
+        reason::IDENTITY_MISMATCH => {
+            return vec![
+                repair("If the machine has moved, correct spec.endpoint of its TalosMachine"),
+                cancel_step("If the machine is gone", object),
+            ];
+        }
         PULL_KEEPS_FAILING => {
             repair("Check the registry, the image and the free disk space of the machine")
         }
@@ -126,7 +141,7 @@ fn impasse_row(cause: &str, object: &TalosOperation) -> Vec<Step> {
             "Check the API servers, and that spec.endpoint of the TalosCluster, or its DNS record, points to a running control plane",
         ),
         MEMBER_UNHEALTHY => Step::ichor(
-            "Power on, repair or remove the control plane of that member. To see the members",
+            "Power on or repair the control plane of that member. To see the members",
             format!("etcd status {cluster}"),
         ),
         NO_WINDOW => Step::ichor(
@@ -140,7 +155,7 @@ fn impasse_row(cause: &str, object: &TalosOperation) -> Vec<Step> {
             "Unless it is still recovering, repair what the message names, or correct the check",
         ),
         UNREACHABLE => repair("The machine is unreachable, so check its power and its console"),
-        _ => repair("Fix the cause in the message"),
+        _ => repair(FIX_THE_CAUSE),
     }]
 }
 
@@ -175,7 +190,7 @@ fn paused_row(kind: &str, object: &TalosOperation) -> Vec<Step> {
     let unpause = format!("remove spec.paused from the {kind}");
     match wipe::effect_of_resume(object) {
         Some(effect) if wipe::is_yet_to_begin(object) => vec![
-            cancel_step(object),
+            cancel_step(NOTHING_DESTROYED, object),
             Step::say(format!("To continue, and {effect}, {unpause}")),
         ],
         Some(_) | None => vec![Step::say(format!("To continue, {unpause}"))],
@@ -184,10 +199,9 @@ fn paused_row(kind: &str, object: &TalosOperation) -> Vec<Step> {
 
 /// Returns the step that cancels an operation. An operation from Git must be deleted there, because
 /// Flux or Argo CD would create it again.
-fn cancel_step(operation: &TalosOperation) -> Step {
-    const TEXT: &str = "It has destroyed nothing so far. To cancel it";
+fn cancel_step(text: &str, operation: &TalosOperation) -> Step {
     match Tool::of(&operation.metadata) {
-        Some(tool) => Step::say(format!("{TEXT}, delete it{}", in_git(Some(tool)))),
-        None => Step::ichor(TEXT, format!("operation cancel {}", operation.name_any())),
+        Some(tool) => Step::say(format!("{text}, delete it{}", in_git(Some(tool)))),
+        None => Step::ichor(text, format!("operation cancel {}", operation.name_any())),
     }
 }

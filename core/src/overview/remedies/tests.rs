@@ -6,13 +6,13 @@ use serde_json::{Value, json};
 
 const FLUX: &str = "kustomize.toolkit.fluxcd.io/name";
 
-fn with(mut object: Value, conditions: &[Value]) -> Value {
+pub(super) fn with(mut object: Value, conditions: &[Value]) -> Value {
     let all = object["status"]["conditions"].as_array_mut();
     all.expect("conditions").extend_from_slice(conditions);
     object
 }
 
-fn add_operation(all: &mut Inventory, mut spec: Value, status: &Value) {
+pub(super) fn add_operation(all: &mut Inventory, mut spec: Value, status: &Value) {
     spec["clusterRef"] = json!({"name": "prod"});
     let object = json!({"metadata": {"name": "x"}, "spec": spec, "status": status});
     let object: TalosOperation = serde_json::from_value(object).expect("an operation");
@@ -34,7 +34,7 @@ fn add_operation(all: &mut Inventory, mut spec: Value, status: &Value) {
 }
 
 /// Returns the subjects and the steps of each entry of `ichor status`.
-fn status(all: &Inventory) -> Vec<(String, String)> {
+pub(super) fn status(all: &Inventory) -> Vec<(String, String)> {
     let found = briefs(&all.items(now()), all, now()).into_iter();
     found
         .map(|brief| {
@@ -206,7 +206,7 @@ fn a_removal_is_the_last_step_and_only_for_a_machine_that_nothing_explains() {
             add_operation(&mut all, reboot.clone(), progress);
         }
         let steps = sentences(&all.machine_steps("a", now()), "lab");
-        let remove = ".\nOnly if it is gone for good: ichor machine remove a --cluster prod --unreachable -n lab";
+        let remove = ".\nOnly if it is destroyed or stays off: ichor machine remove a --cluster prod --unreachable -n lab";
         assert_eq!(steps.ends_with(remove), is_offered, "{progress:?}: {steps}");
         assert_eq!(
             steps.contains("remove"),
@@ -608,4 +608,54 @@ fn a_change_that_waits_for_a_control_plane_that_is_off_needs_a_person() {
     assert_eq!(all.machine("a", now()).level, Level::Waiting);
     let advice = sentences(&all.machine_steps("a", now()), "ichor-system");
     assert!(advice.starts_with("Power on"), "{advice}");
+}
+
+#[test]
+fn a_healthy_machine_and_a_paused_cluster_name_a_waiting_wipe() {
+    let reset = json!({"kind": "reset", "node": {"name": "b", "machine": "b"}});
+    let replace = json!({"kind": "replaceControlPlane", "replaceControlPlane": {"machine": "b", "replacement": "a", "confirm": "b"}});
+    for spec in [reset, replace] {
+        let paused = with(cluster(), &[condition("Paused", "True", "Paused", "")]);
+        let mut all = inventory(paused, &[machine("a", "Paused"), machine("b", "Converged")]);
+        add_operation(&mut all, spec, &json!({"phase": "Paused"}));
+        assert_eq!(
+            all.machine_steps("b", now())[0].sentence("ichor-system"),
+            "An operation will wipe this machine. To see it: ichor operation show x"
+        );
+        for steps in [
+            all.machine_steps("a", now()),
+            all.cluster_steps("prod", now()),
+        ] {
+            assert_eq!(
+                sentences(&steps, "ichor-system"),
+                "To continue, and let operation x wipe the machine b, remove spec.paused from the TalosCluster."
+            );
+        }
+    }
+}
+
+#[test]
+fn no_reboot_is_advised_while_another_machine_is_about_to_stage() {
+    let needs_reboot = [
+        condition("NeedsReboot", "True", "NeedsReboot", ""),
+        condition("Healthy", "True", "Healthy", ""),
+    ];
+    let staged = with(machine("a", "RebootRequired"), &needs_reboot);
+    let waiting = |reason| with(machine("b", reason), &needs_reboot);
+    let mut settling = waiting("ClusterTransitioning");
+    settling["status"]["trial"] = json!({"change": "1"});
+    for (other, is_advised) in [
+        (settling, false),
+        (waiting("ChangePending"), false),
+        (machine("b", "TryingNetwork"), false),
+        (waiting("RebootRequired"), true),
+        (waiting("Paused"), true),
+        // Without a trial, this wait may last for ever.
+        (waiting("ClusterTransitioning"), true),
+        (machine("b", "ChangePending"), true),
+    ] {
+        let all = inventory(cluster(), &[staged.clone(), other.clone()]);
+        let advice = sentences(&all.machine_steps("a", now()), "ichor-system");
+        assert_eq!(advice.contains("--required"), is_advised, "{other}");
+    }
 }

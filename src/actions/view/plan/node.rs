@@ -5,7 +5,7 @@ use crate::actions::operation::NodeRequest;
 use crate::actions::view::machine_view;
 use crate::runtime::clock;
 use ichor_core::machines::is_known_not_to_boot;
-use ichor_core::operations::REMOVE_IF_GONE;
+use ichor_core::operations::remove_if_gone;
 use ichor_core::overview::Inventory;
 use ichor_core::talos::disks::MAY_BE_READ;
 use ichor_crds::{OperationKind, TalosMachine, TalosOperation};
@@ -55,7 +55,8 @@ impl Plan {
         let may_be_gone = inventory.may_be_down(request.machine, now);
         if effect == Effect::Remove && !request.unreachable && may_be_gone {
             texts.push(format!(
-                "This removal waits until the machine responds. {REMOVE_IF_GONE}."
+                "This removal waits until the machine responds. {}",
+                remove_if_gone(machine)
             ));
         }
         let mut rows = machine_view(machine, inventory, now).rows;

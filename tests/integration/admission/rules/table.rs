@@ -224,7 +224,7 @@ fn machines() -> Vec<Row> {
             "an approved machine cannot be deleted without the annotation abandon",
             Attempt::Delete(NEW),
             Attempt::Delete(WORKER),
-            "(worker-1) is an approved machine of cluster prod and cannot be deleted: it would keep running with the keys of the cluster. To stop using Ichor and keep all machines as they are: ichor cluster leave prod. To wipe and remove this one: ichor machine remove worker-1. To delete only the TalosMachine: kubectl annotate talosmachine 9f0c0000-0042-3510-8052-b4c04f463135 -n ichor-system ichor.maesh.dev/abandon=true, then delete it",
+            "(worker-1) is an approved machine of cluster prod and cannot be deleted: it would keep running with the keys of the cluster. To stop using Ichor and keep all machines as they are: ichor cluster leave prod. To wipe and remove this one: ichor machine remove worker-1. To delete only the TalosMachine: kubectl annotate talosmachine 9f0c0000-0042-3510-8052-b4c04f463135 -n ichor-system ichor.maesh.dev/abandon=true, then delete it. That leaves its Node and its member of etcd. To remove those too, only if it is destroyed or stays off: ichor machine remove worker-1 --unreachable",
         ),
         row(
             kind,
@@ -273,7 +273,7 @@ fn parts_of_machines() -> Vec<Row> {
             "approved machines of a cluster must have unique hostnames",
             as_is(),
             create(json!({"hostname": "cp-1"})),
-            "spec.hostname: Duplicate value: \"cp-1\": approved machine 4c4c4544-0042-3510-8052-b4c04f463133 (cp-1) of cluster prod already has this value; delete that TalosMachine if its machine is gone, or use another value",
+            "spec.hostname: Duplicate value: \"cp-1\": approved machine 4c4c4544-0042-3510-8052-b4c04f463133 (cp-1) of cluster prod already has this value; use another value, or remove that machine first",
         ),
         row(
             kind,

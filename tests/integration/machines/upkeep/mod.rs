@@ -6,6 +6,7 @@ mod conflicts;
 mod contract;
 mod endpoint;
 mod gate;
+mod gone;
 mod health;
 mod late;
 mod mistakes;

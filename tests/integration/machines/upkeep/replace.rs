@@ -12,6 +12,10 @@ use serde_json::json;
 
 #[tokio::test]
 async fn a_new_control_plane_votes_before_the_old_one_leaves_unless_that_is_gone() -> Result<()> {
+    super::gone::without_dead_members("swap", Box::pin(replace_two_control_planes())).await
+}
+
+async fn replace_two_control_planes() -> Result<()> {
     let plane = &ground().await?.plane;
     let hosts = [
         "swap-cp-1",

@@ -507,8 +507,9 @@ async fn no_two_approved_machines_share_uuid_hostname_or_address() {
         response.check(&want);
         if !want.is_empty() {
             assert!(
-                response.message
-                    .contains("of cluster test already has this value; delete that TalosMachine if its machine is gone"),
+                response
+                    .message
+                    .contains("of cluster test already has this value; use another value"),
                 "{}",
                 response.message
             );
@@ -536,7 +537,7 @@ async fn no_two_approved_machines_share_uuid_hostname_or_address() {
             "none" => String::new(),
             "" => format!("{} ", taken("spec.hostname", mine)),
             node => format!(
-                "has hostname {theirs}, and both would be Node \"{node}\"; delete that TalosMachine"
+                "has hostname {theirs}, and both would be Node \"{node}\"; use another value"
             ),
         });
     }
@@ -545,7 +546,7 @@ async fn no_two_approved_machines_share_uuid_hostname_or_address() {
     for (node, want) in [
         (
             "worker-7",
-            "is already Node \"worker-7\"; delete that TalosMachine",
+            "is already Node \"worker-7\"; use another value",
         ),
         ("worker-70", ""),
     ] {

@@ -5,6 +5,7 @@
 use super::{Facts, Snapshot, addresses, called, is_approved, uuids};
 use crate::ports::Selector;
 use crate::review::field::FieldError;
+use ichor_core::operations::remove_unreachable_command;
 use ichor_crds::{NodeAddress, TalosMachine, TalosMachineSpec, node_name};
 
 /// Selects machines that may have the same values, when a machine is approved or an approved one gets another hostname
@@ -65,9 +66,10 @@ pub(super) fn among_approved(snapshot: &Snapshot) -> Vec<FieldError> {
             });
             let called = called(&other.spec, name(other));
             let why = format!(
-                "approved machine {} ({called}) of {cluster} {what}; delete that TalosMachine if its machine is gone, or use another value. With Git, first commit the removal of its file, then run ichor machine remove, and then commit the new machine{}",
+                "approved machine {} ({called}) of {cluster} {what}; use another value, or remove that machine first. With Git, first commit the removal of its file, then run ichor machine remove, and then commit the new machine{}. Only if it is destroyed or stays off: {}",
                 name(other),
-                other.note()
+                other.note(),
+                remove_unreachable_command(other)
             );
             FieldError::duplicate(path, value, why)
         };

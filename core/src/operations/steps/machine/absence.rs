@@ -26,7 +26,9 @@ fn answers(absence: &SignsOfLife) -> Option<String> {
 
 fn node_is_ready(absence: &SignsOfLife) -> Option<String> {
     let name = absence.ready_node.as_ref()?;
-    Some(format!("its Kubernetes Node {name} is ready"))
+    Some(format!(
+        "its Kubernetes Node {name} is ready, which can last for a minute after a machine has stopped"
+    ))
 }
 
 fn member_is_healthy(absence: &SignsOfLife) -> Option<String> {

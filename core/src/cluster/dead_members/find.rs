@@ -1,0 +1,202 @@
+//! Compares the members of etcd with the approved machines and the ready Nodes.
+
+use super::report::{DeadMember, DeadMembers};
+use crate::cluster::etcd::{Member, hex};
+use crate::cluster::nodes::ReadyNode;
+use crate::talos::address::addresses;
+use crate::talos::membership::{is_running, node_of};
+use crate::{MachineExt as _, OperationExt as _};
+use ichor_crds::{MachineOperationPhase, MachineReclaim, TalosMachine, TalosOperation, node_name};
+use kube::ResourceExt as _;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+
+/// Maximum number of dead members in the condition. etcd would need 15 voting members to have a
+/// quorum with that many.
+const DEAD_MAX: usize = 7;
+/// Maximum length of a member's name in the condition.
+const NAME_MAX: usize = 63;
+
+/// What a control plane says about its own member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Membership {
+    /// It states the ID of its member.
+    Member(u64),
+    /// It is in maintenance mode, or has no data of etcd.
+    None,
+    /// It does not respond, or is still starting.
+    Unknown,
+}
+
+/// What the control planes of a cluster say about etcd.
+#[derive(Debug)]
+pub enum Reading {
+    /// Each voting member is a running control plane, according to [`may_exist`].
+    AllRunning,
+    /// Some members are left over.
+    Listed {
+        /// The members. They are read before the memberships. Otherwise, the member of a machine
+        /// that joins in between would seem to have no machine.
+        members: Vec<Member>,
+        /// The address of the control plane that has listed the members.
+        listed_by: IpAddr,
+        /// The answers of the control planes, by the names of their TalosMachines.
+        memberships: BTreeMap<String, Membership>,
+    },
+}
+
+/// The objects that may account for a member.
+#[derive(Debug)]
+pub struct Facts<'a> {
+    /// All machines of the cluster.
+    pub machines: &'a [&'a TalosMachine],
+    /// The ready Nodes.
+    pub ready_nodes: &'a [ReadyNode],
+    /// The result of [`leaving_members`].
+    pub leaving: &'a BTreeSet<String>,
+}
+
+/// Whether a machine is an approved control plane, or has etcd although it was approved as a worker.
+pub fn runs_etcd(machine: &TalosMachine) -> bool {
+    machine.is_approved() && (machine.is_control_plane() || machine.etcd_database().is_some())
+}
+
+/// Whether there are more voting members than running control planes. Each running control plane
+/// votes, so otherwise no member is left over, and no machine has to be asked for its member.
+pub fn may_exist(members: &[Member], control_planes: &[TalosMachine]) -> bool {
+    let running = control_planes.iter().filter(|machine| is_running(machine));
+    voters(members).count() > running.count()
+}
+
+/// Returns the IDs of the members that an operation or a reclaim is removing.
+pub fn leaving_members<'a>(
+    operations: &[&TalosOperation],
+    reclaims: impl Iterator<Item = &'a MachineReclaim>,
+) -> BTreeSet<String> {
+    let by_operations = operations
+        .iter()
+        .filter(|operation| operation.failure_reason().is_none())
+        .flat_map(|operation| operation.entries())
+        .filter(|entry| entry.phase == MachineOperationPhase::InProgress)
+        .filter_map(|entry| entry.etcd_member_id.clone());
+    let by_reclaims = reclaims
+        .filter_map(|reclaim| reclaim.status.as_ref())
+        .filter(|status| !status.phase.is_final())
+        .filter_map(|status| status.inspection.as_ref()?.etcd_member_id.clone());
+    by_operations.chain(by_reclaims).collect()
+}
+
+/// Returns the dead members. Returns `None` if there are none, or if the member of a control plane
+/// cannot be identified, because any member that is left over might then belong to that machine.
+pub fn find(reading: &Reading, facts: &Facts<'_>) -> Option<DeadMembers> {
+    let Reading::Listed {
+        members,
+        listed_by,
+        memberships,
+    } = reading
+    else {
+        return None;
+    };
+    let mut left_over: Vec<&Member> = voters(members).collect();
+    for machine in approved(facts).filter(|machine| runs_etcd(machine)) {
+        let membership = memberships
+            .get(&machine.name_any())
+            .copied()
+            .unwrap_or(Membership::Unknown);
+        let is_own = |member: &Member| belongs_to(member, machine, membership);
+        if membership == Membership::Unknown && !members.iter().any(is_own) {
+            return None;
+        }
+        left_over.retain(|member| !is_own(member));
+    }
+    left_over.retain(|member| {
+        !has_ready_node(member, facts) && !facts.leaving.contains(&hex(member.id))
+    });
+    left_over.sort_by_key(|member| member.id);
+    left_over.truncate(DEAD_MAX);
+    (!left_over.is_empty()).then(|| DeadMembers {
+        members: left_over
+            .iter()
+            .map(|member| describe(member, facts))
+            .collect(),
+        voters: voters(members).count(),
+        listed_by: *listed_by,
+    })
+}
+
+fn voters(members: &[Member]) -> impl Iterator<Item = &Member> {
+    members.iter().filter(|member| !member.learner)
+}
+
+fn belongs_to(member: &Member, machine: &TalosMachine, membership: Membership) -> bool {
+    let has_name = node_of(machine).is_some_and(|node| is_named_like(member, &node));
+    match membership {
+        Membership::Member(id) => member.id == id,
+        // When the machine joins, Talos removes an old member with the same host name. A member
+        // that only has the same address stays, and etcd refuses the machine.
+        Membership::None => has_name,
+        Membership::Unknown => has_name || has_address_of(member, machine),
+    }
+}
+
+/// Whether a member has a ready Node. The Node of an approved machine does not count: a new machine
+/// at the member's address registers its Node even though it cannot join etcd.
+fn has_ready_node(member: &Member, facts: &Facts<'_>) -> bool {
+    facts
+        .ready_nodes
+        .iter()
+        .filter(|node| {
+            is_named_like(member, &node.name)
+                || node
+                    .addresses
+                    .iter()
+                    .any(|address| member.addresses.contains(address))
+        })
+        .any(|node| !approved(facts).any(|machine| is_node_of(node, machine)))
+}
+
+/// The address is needed for a machine that gets its name from DHCP, and has not joined yet.
+fn is_node_of(node: &ReadyNode, machine: &TalosMachine) -> bool {
+    match node_of(machine) {
+        Some(name) => node_name(&name) == node_name(&node.name),
+        None => addresses(machine).any(|address| node.addresses.contains(&address.ip())),
+    }
+}
+
+fn approved<'a>(facts: &Facts<'a>) -> impl Iterator<Item = &'a TalosMachine> {
+    facts
+        .machines
+        .iter()
+        .copied()
+        .filter(|machine| machine.is_approved())
+}
+
+/// Compares only the first labels, because a Node may be registered with its domain.
+fn is_named_like(member: &Member, node: &str) -> bool {
+    node_name(&member.hostname).is_some_and(|name| node_name(node) == Some(name))
+}
+
+fn has_address_of(member: &Member, machine: &TalosMachine) -> bool {
+    addresses(machine).any(|address| member.addresses.contains(&address.ip()))
+}
+
+fn describe(member: &Member, facts: &Facts<'_>) -> DeadMember {
+    DeadMember {
+        name: as_word(&member.hostname),
+        id: format!("{:016x}", member.id),
+        address: member.addresses.first().copied(),
+        address_taken_by: approved(facts)
+            .filter(|machine| has_address_of(member, machine))
+            .map(|machine| as_word(&machine.label()))
+            .min(),
+    }
+}
+
+/// Keeps only the characters of a host name. The name comes from a machine and is printed among
+/// commands, so it must not be able to look like one.
+fn as_word(name: &str) -> String {
+    name.chars()
+        .filter(|letter| letter.is_ascii_alphanumeric() || "-_.".contains(*letter))
+        .take(NAME_MAX)
+        .collect()
+}

@@ -1,0 +1,186 @@
+use super::*;
+use crate::cluster::etcd::Member;
+use crate::cluster::nodes::ReadyNode;
+use ichor_crds::{MachineReclaim, TalosCluster, TalosMachine, TalosOperation};
+use k8s_openapi::jiff::Timestamp;
+use serde_json::{from_value, json};
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+fn address(host: u8) -> IpAddr {
+    IpAddr::from([10, 5, 0, host])
+}
+
+/// Three members, of which cp-1 and cp-2 are approved and state their IDs.
+struct Case {
+    members: Vec<Member>,
+    control_planes: Vec<(TalosMachine, Membership)>,
+    ready_nodes: Vec<ReadyNode>,
+    leaving: BTreeSet<String>,
+}
+
+impl Case {
+    fn new() -> Self {
+        let member = |host: u8| Member {
+            id: host.into(),
+            hostname: format!("cp-{host}"),
+            addresses: vec![address(host)],
+            learner: false,
+        };
+        let case = Self {
+            members: [1, 2, 3].map(member).into(),
+            control_planes: Vec::new(),
+            ready_nodes: Vec::new(),
+            leaving: BTreeSet::new(),
+        };
+        case.machine("cp-1", 1, Membership::Member(1))
+            .machine("cp-2", 2, Membership::Member(2))
+    }
+
+    fn machine(mut self, name: &str, host: u8, membership: Membership) -> Self {
+        let spec = json!({
+            "approval": "Approved", "role": "controlplane", "identity": {"uuid": name},
+            "hostname": (name != "unnamed").then_some(name), "endpoint": address(host),
+        });
+        let machine = TalosMachine::new(name, from_value(spec).expect("a spec"));
+        self.control_planes.push((machine, membership));
+        self
+    }
+
+    fn ready_node(mut self, name: &str, host: u8) -> Self {
+        self.ready_nodes.push(ReadyNode {
+            name: name.to_owned(),
+            addresses: vec![address(host)],
+        });
+        self
+    }
+
+    fn dead(&self) -> Option<DeadMembers> {
+        let machines: Vec<_> = self
+            .control_planes
+            .iter()
+            .map(|(machine, _)| machine)
+            .collect();
+        let reading = Reading::Listed {
+            members: self.members.clone(),
+            listed_by: address(1),
+            memberships: self
+                .control_planes
+                .iter()
+                .map(|(machine, membership)| (machine.label(), *membership))
+                .collect(),
+        };
+        find(
+            &reading,
+            &Facts {
+                machines: &machines,
+                ready_nodes: &self.ready_nodes,
+                leaving: &self.leaving,
+            },
+        )
+    }
+}
+
+#[test]
+#[rustfmt::skip]
+fn a_member_is_dead_only_if_nothing_accounts_for_it() {
+    use Membership::{Member, None as NoMember, Unknown};
+    let new = Case::new;
+    let mut learner = new();
+    learner.members[2].learner = true;
+    let mut leaving = new();
+    leaving.leaving.insert("3".to_owned());
+    for (what, case, is_dead) in [
+        ("abandoned", new(), true),
+        ("healthy", new().machine("cp-3", 3, Member(3)), false),
+        ("renamed and moved", new().machine("new", 9, Member(3)), false),
+        ("off, known by name", new().machine("CP-3.lan", 9, Unknown), false),
+        ("off, known by address", new().machine("new", 3, Unknown), false),
+        ("off, and not identified", new().machine("new", 9, Unknown), false),
+        ("wiped, and Talos will replace it", new().machine("cp-3", 3, NoMember), false),
+        ("a spare machine waits", new().machine("new", 9, NoMember), true),
+        ("a new machine has its address", new().machine("new", 3, NoMember), true),
+        ("that machine has a Node", new().machine("new", 3, NoMember).ready_node("new", 3), true),
+        ("its name is from DHCP", new().machine("unnamed", 3, NoMember).ready_node("dhcp", 3), true),
+        ("another member has its name", new().machine("cp-3", 9, Member(9)).ready_node("cp-3", 9), true),
+        ("a ready Node has its name", new().ready_node("cp-3.lan", 9), false),
+        ("a ready Node has its address", new().ready_node("other", 3), false),
+        ("a learner", learner, false),
+        ("being removed", leaving, false),
+    ] {
+        let names: Vec<_> = case.dead().into_iter().flat_map(|dead| dead.members).map(|member| member.name).collect();
+        assert_eq!(names, Vec::from_iter(is_dead.then_some("cp-3")), "{what}");
+    }
+}
+
+#[test]
+fn only_an_unfinished_request_is_removing_a_member() {
+    let operation = |id: &str, failure: Option<&str>| -> TalosOperation {
+        let entry = json!({"name": "a", "phase": "InProgress", "etcdMemberID": id});
+        from_value(json!({
+            "metadata": {}, "spec": {"clusterRef": {"name": "prod"}, "kind": "remove"},
+            "status": {"phase": "Paused", "failureReason": failure, "machines": [entry]},
+        }))
+        .expect("an operation")
+    };
+    let reclaim = |id: &str, phase| {
+        let spec = from_value(json!({"address": "10.5.0.3"})).expect("a spec");
+        let mut reclaim = MachineReclaim::new("x", spec);
+        let status = reclaim.status.get_or_insert_default();
+        status.phase = phase;
+        status.inspection.get_or_insert_default().etcd_member_id = Some(id.to_owned());
+        reclaim
+    };
+    let reclaims = [
+        reclaim("c", ichor_crds::ReclaimPhase::default()),
+        reclaim("d", ichor_crds::ReclaimPhase::Done),
+    ];
+    let operations = [&operation("a", None), &operation("b", Some("why"))];
+    assert_eq!(
+        Vec::from_iter(leaving_members(&operations, reclaims.iter())),
+        ["a", "c"]
+    );
+}
+
+#[test]
+fn the_advice_survives_the_status_and_ends_with_the_removal() {
+    let mut cluster: TalosCluster = from_value(json!({
+        "metadata": {"name": "prod", "namespace": "lab"},
+        "spec": {
+            "endpoint": "https://10.5.0.10:6443", "talosVersion": "v1.14.0", "kubernetesVersion": "v1.37.0",
+            "secretsBundleRef": {"name": "bundle"}, "kubernetesAccess": "bundle", "bootstrap": true,
+        },
+    }))
+    .expect("a cluster");
+    let mut status = ichor_crds::TalosClusterStatus::default();
+    let dead = Case::new().dead();
+    report(&mut status, &cluster, dead.as_ref(), Timestamp::UNIX_EPOCH);
+    cluster.status = Some(status.clone());
+    let stored = DeadMembers::of(&cluster).expect("a report");
+    assert_eq!(DeadMembers::among(&cluster, ["2", "3"].iter()), dead);
+    assert_eq!(DeadMembers::among(&cluster, ["2"].iter()), None);
+    assert_eq!(
+        stored.paragraphs(&cluster),
+        [
+            "etcd member cp-3 (0000000000000003) has no approved machine and no ready Node. The quorum needs 2 of 3 voting members, and 2 are left, so etcd survives no further failure",
+            "If cp-3 still exists, power it on, and adopt it: ichor adopt --cluster prod --add-machine 10.5.0.3 -n lab",
+            "Otherwise, get a talosconfig for the next command: ichor talosconfig --cluster prod --role os:admin -n lab",
+            "Remove cp-3 from etcd only if it is gone for good: talosctl etcd remove-member 0000000000000003 -e 10.5.0.1 -n 10.5.0.1",
+        ]
+    );
+
+    report(&mut status, &cluster, dead.as_ref(), Timestamp::MAX);
+    assert_eq!(Some(&status), cluster.status.as_ref());
+    report(&mut status, &cluster, None, Timestamp::MAX);
+    assert!(status.conditions.is_empty());
+}
+
+#[test]
+fn the_name_of_a_member_cannot_look_like_a_command() {
+    let mut case = Case::new();
+    case.members[2].hostname = "x: talosctl reset\n".to_owned();
+    assert_eq!(
+        case.dead().expect("a report").members[0].name,
+        "xtalosctlreset"
+    );
+}

@@ -1,0 +1,75 @@
+//! Tests the advice about machines that are gone, and about their members of etcd.
+
+use super::tests::{add_operation, status, with};
+use crate::overview::tests::{cluster, condition, inventory, machine, now};
+use crate::overview::{Level, sentences};
+use serde_json::json;
+
+#[test]
+fn a_cluster_with_a_dead_member_is_not_called_healthy() {
+    let dead = json!({"members": [{"name": "c", "id": "3"}], "voters": 3, "listedBy": "10.5.0.2"});
+    let report = condition(
+        "DeadEtcdMembers",
+        "True",
+        "DeadEtcdMembers",
+        &dead.to_string(),
+    );
+    let all = inventory(
+        with(cluster(), &[report]),
+        &[machine("a", "Converged"), machine("b", "Converged")],
+    );
+    assert_eq!(
+        all.cluster_standing("prod", now()).to_string(),
+        "degraded, dead member of etcd"
+    );
+    assert_eq!(all.cluster("prod", now()).word, "Waiting");
+    assert_eq!(all.items(now())[0].assessment.level, Level::Waiting);
+    let advice = sentences(&all.cluster_steps("prod", now()), "ichor-system");
+    assert_eq!(advice, status(&all)[0].1);
+    assert!(
+        advice.starts_with("If c still exists, power it on"),
+        "{advice}"
+    );
+    assert!(
+        advice.ends_with("remove-member 3 -e 10.5.0.2 -n 10.5.0.2"),
+        "{advice}"
+    );
+}
+
+#[test]
+#[rustfmt::skip]
+fn the_removal_of_a_displaced_machine_comes_last_and_needs_a_control_plane() {
+    let remove = "Only if it is destroyed or stays off: ichor machine remove a --cluster prod --unreachable";
+    for (role, neighbour, last) in [
+        ("worker", Some("Converged"), remove),
+        ("controlplane", Some("Converged"), remove),
+        ("worker", Some("NotRunning"), "in the message."),
+        ("controlplane", None, "ichor backup restore --help"),
+    ] {
+        let mut machines = vec![machine("a", "IdentityMismatch")];
+        machines[0]["spec"]["role"] = role.into();
+        machines.extend(neighbour.map(|reason| machine("b", reason)));
+        let steps = inventory(cluster(), &machines).machine_steps("a", now());
+        let advice = sentences(&steps, "ichor-system");
+        assert!(advice.starts_with("If the machine only has a new address") && advice.ends_with(last), "{advice}");
+    }
+}
+
+#[test]
+fn a_failed_operation_without_its_machine_is_only_cancelled() {
+    for (target, offers_resume) in [("a", true), ("abandoned", false)] {
+        let mut all = inventory(cluster(), &[machine("a", "Converged")]);
+        add_operation(
+            &mut all,
+            json!({"kind": "powerOff", "node": {"name": target, "machine": target}}),
+            &json!({"phase": "Paused", "failureReason": "why"}),
+        );
+        let advice = &status(&all)[0].1;
+        assert_eq!(
+            advice.contains("operation resume"),
+            offers_resume,
+            "{advice}"
+        );
+        assert!(advice.ends_with("ichor operation cancel x"), "{advice}");
+    }
+}
