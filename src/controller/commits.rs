@@ -5,9 +5,11 @@ use crate::kit::digest::{Digest, digest};
 use crate::kit::memory::Memory;
 use crate::kit::{Kind, Manager, Store, Waker, spec_changed};
 use crate::runtime::clock;
+use ichor_core::Parsed;
 use ichor_core::common::applied::is_applied;
 use ichor_core::git::pruned::{Count, is_new_and_failed};
 use ichor_core::git::quiet::EditSeries;
+use ichor_core::git::restored::Revision;
 use ichor_core::git::tools::Tool;
 use ichor_crds::{
     ALLOW_UNKNOWN, LocalReference, TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage,
@@ -123,6 +125,23 @@ pub fn count_declared(
         }
     }
     count
+}
+
+/// Identifies those of the TalosConfigPatches and TalosStorages that belong to a cluster.
+pub fn revision(
+    cluster: &str,
+    patches: &[Arc<Parsed<TalosConfigPatch>>],
+    storages: &[Arc<Parsed<TalosStorage>>],
+) -> Revision {
+    let patches = patches
+        .iter()
+        .filter(|patch| patch.spec.cluster_ref.name == cluster)
+        .map(|patch| &patch.metadata);
+    let storages = storages
+        .iter()
+        .filter(|storage| storage.spec.cluster_ref.name == cluster)
+        .map(|storage| &storage.metadata);
+    Revision::of(patches.chain(storages))
 }
 
 fn add_to_count(count: &mut Count, object: &impl Resource, has_failed: bool) {

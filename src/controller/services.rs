@@ -10,6 +10,7 @@ use crate::kit::memory::Memory;
 use crate::kit::{Manager, Waker};
 use crate::runtime::api_server::Roots;
 use crate::runtime::fence::Fence;
+use ichor_core::git::restored::Revision;
 use ichor_core::machines::patches::Verified;
 use ichor_core::operations::power_policy::Watch;
 use ichor_core::operations::steps::Wait;
@@ -47,6 +48,9 @@ pub struct Services {
     pub registrations: Registrations,
     /// The rendered configurations that machines were found to run, for the statuses of patches.
     pub verified: Memory<Verified>,
+    /// The objects with which each machine was last compared, by its UID. A machine that would
+    /// lose a setting has no entry.
+    pub lossless: Memory<Revision>,
     /// Writes the statuses of machines, and deletes them.
     pub machine_objects: Api<TalosMachine>,
     /// Writes the rotations in the statuses of clusters.
@@ -133,6 +137,7 @@ impl Services {
             commits: Commits::watch(manager, quiet),
             registrations: Registrations::default(),
             verified: Memory::default(),
+            lossless: Memory::default(),
             machine_objects: manager.api(),
             cluster_objects: manager.api(),
             silences: FirstSeen::default(),

@@ -1,7 +1,7 @@
 //! Renders the configurations of machines from their sources: the TalosCluster, its
 //! TalosConfigPatches and TalosStorages, and its secrets bundle.
 
-use super::commits::Commits;
+use super::commits::{Commits, revision};
 use super::services::Services;
 use crate::access::{CheckedSecrets, Managed, ReadError};
 use crate::controller::patches::read_secret;
@@ -11,6 +11,7 @@ use ichor_core::config::configuration::{ConfigurationError, Objects, Rendered, U
 use ichor_core::config::fleet::{Claim, Fleet, may_conflict};
 use ichor_core::config::target::applies;
 use ichor_core::config::{content, encryption};
+use ichor_core::git::restored::Revision;
 use ichor_core::last_change::{Content, unproven_content};
 use ichor_core::machines::FirstRender;
 use ichor_core::machines::patches::checked::Among;
@@ -140,6 +141,11 @@ impl Sources {
     /// Returns the cluster.
     pub fn cluster(&self) -> &TalosCluster {
         &self.cluster
+    }
+
+    /// Identifies the patches and storages of the cluster.
+    pub fn revision(&self) -> Revision {
+        revision(&self.cluster.name_any(), &self.patches, &self.storages)
     }
 
     /// Returns the hash of the keys in the secrets bundle.

@@ -144,6 +144,14 @@ pub struct Update {
     pub has_patched_image: bool,
 }
 
+impl Update {
+    /// Returns the parts that remove or replace a value. A replacement may be the loss of a
+    /// setting, which falls back to its default.
+    pub fn lost_parts(&self) -> impl Iterator<Item = &Part> {
+        self.parts.iter().filter(|part| part.before.is_some())
+    }
+}
+
 /// Why no configuration can be rendered. The texts contain no secrets.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigurationError {

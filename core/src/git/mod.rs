@@ -8,6 +8,7 @@ pub mod fields;
 pub mod pruned;
 pub mod quiet;
 pub mod repeats;
+pub mod restored;
 #[cfg(test)]
 mod tests;
 pub mod tools;

@@ -2,7 +2,8 @@
 //! its folder is removed from Git or deleted with kubectl [pruning-changes-nothing].
 //!
 //! The condition `Pruned` is false once the cluster has had at least two such objects, and becomes
-//! true when they are gone. Its reason records which objects count (see [`Scope`]).
+//! true when they are gone. Its reason records which objects count (see [`Scope`]). If they return
+//! in a way that does not count, [`super::restored`] notices that.
 
 use crate::HasConditions as _;
 use crate::common::time::truncate_to_seconds;
@@ -76,8 +77,8 @@ impl Scope {
     /// Returns the reason and the message of the condition `Pruned`.
     fn describe(self, is_gone: bool) -> (&'static str, String) {
         let remedy = match self {
-            // Name the way back, because an object from `kubectl create` would not count as
-            // applied.
+            // Name the way back that always works. Objects from `kubectl create` end the hold only
+            // once every machine has been compared with them.
             Self::Applied => "the files are applied again",
             Self::Git | Self::All => "the objects return",
         };
@@ -137,11 +138,7 @@ impl Folder {
         if count.in_scope(Scope::of(cluster)) > 0 {
             return Self::Intact;
         }
-        // The acceptance contains the time of the loss, so that it does not cover a later loss.
-        let acceptance = Acceptance::new(
-            Acceptance::PRUNED,
-            pruned.last_transition_time.0.to_string(),
-        );
+        let acceptance = acceptance(pruned.last_transition_time.0);
         if pruned.status != "True" {
             Self::Unreported
         } else if cluster.spec.accept.contains(&acceptance) {
@@ -150,6 +147,17 @@ impl Folder {
             Self::Pruned(acceptance)
         }
     }
+}
+
+/// Returns when the controller noticed the loss that the status of a cluster reports.
+pub fn lost_at(cluster: &TalosCluster) -> Option<Timestamp> {
+    let pruned = pruned_condition(cluster)?;
+    (pruned.status == "True").then_some(pruned.last_transition_time.0)
+}
+
+/// Returns the acceptance of a loss. It contains the time, so that it does not cover a later loss.
+pub fn acceptance(lost_at: Timestamp) -> Acceptance {
+    Acceptance::new(Acceptance::PRUNED, lost_at.to_string())
 }
 
 /// Whether a patch was never edited and its change has failed, so that deleting it is a revert. A
@@ -176,7 +184,20 @@ pub fn report(
     edits: Edits,
     now: Timestamp,
 ) {
-    let is_gone = Folder::of(cluster, count) != Folder::Intact;
+    let folder = Folder::of(cluster, count);
+    report_folder(status, cluster, &folder, count, edits, now);
+}
+
+/// Like [`report`], for a caller that knows more about the `folder` than the count shows.
+pub fn report_folder(
+    status: &mut TalosClusterStatus,
+    cluster: &TalosCluster,
+    folder: &Folder,
+    count: Count,
+    edits: Edits,
+    now: Timestamp,
+) {
+    let is_gone = *folder != Folder::Intact;
     let scope = if is_gone {
         Some(Scope::of(cluster))
     } else {

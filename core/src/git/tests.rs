@@ -1,5 +1,6 @@
 use super::pruned::{Count, Edits, Folder};
 use super::quiet::EditSeries;
+use super::restored::Revision;
 use super::*;
 use crate::common::applied::LAST_APPLIED;
 use crate::overview::operation::State;
@@ -189,6 +190,36 @@ fn patches_of_commands_do_not_hide_the_loss_of_the_applied_ones() {
         }
         let folder = Folder::of(&cluster, count);
         assert_eq!(matches!(folder, Folder::Pruned(_)), is_held, "{what}");
+    }
+}
+
+#[test]
+fn a_loss_ends_with_a_new_object_once_no_machine_would_lose_a_setting() {
+    let record = json!({"type": "Pruned", "status": "True", "reason": "FilesDeleted", "message": "", "lastTransitionTime": "2026-01-01T12:00:00Z"});
+    let mut cluster = cluster();
+    cluster.status = serde_json::from_value(json!({"conditions": [record]})).expect("a status");
+    let revision = |created: &str, generation: i64| {
+        let metadata = json!({"uid": created, "generation": generation, "creationTimestamp": format!("2026-01-01T{created}Z")});
+        Revision::of([&serde_json::from_value(metadata).expect("metadata")])
+    };
+    let none = Revision::of([]);
+    let old = revision("11:59:00", 1);
+    let replaced = revision("11:59:59", 1);
+    let new = revision("12:05:00", 1);
+    let edited = revision("12:05:00", 2);
+    #[rustfmt::skip]
+    let rows = [
+        ("created again", new, &[Some(new), Some(new)][..], true),
+        ("replaced before the report", replaced, &[Some(replaced)], true),
+        ("one machine is unread, or would lose a setting", new, &[Some(new), None], false),
+        ("one was compared before the creation", new, &[Some(new), Some(none)], false),
+        ("edited since the comparison", edited, &[Some(new)], false),
+        ("only an older object", old, &[Some(old)], false),
+        ("no object", none, &[Some(none)], false),
+        ("no machine", new, &[], false),
+    ];
+    for (what, objects, lossless, want) in rows {
+        assert_eq!(objects.restores(&cluster, lossless), want, "{what}");
     }
 }
 

@@ -428,7 +428,7 @@ fn waiting_conditions(cluster: &TalosCluster) -> Vec<Assessment> {
         .conditions()
         .iter()
         .filter(|condition| match condition.type_.as_str() {
-            PAUSED | VERSIONS_DIFFER | MANIFESTS_DIFFER | UNMANAGED_NODES => {
+            PAUSED | PRUNED | VERSIONS_DIFFER | MANIFESTS_DIFFER | UNMANAGED_NODES => {
                 condition.status == "True"
             }
             CILIUM => CILIUM_DECISIONS.contains(&condition.reason.as_str()),

@@ -15,6 +15,7 @@ use ichor_core::common::version::{Minor, NEWEST_TALOS};
 use ichor_core::config::consequences::{old_node, warning};
 use ichor_core::config::lifetime::Lifetime;
 use ichor_core::config::untried::ADVICE;
+use ichor_core::git::pruned;
 use ichor_core::talos::readyz::silence_warning;
 use ichor_crds::conditions::READY;
 use ichor_crds::{Acceptance, RiskyChange, TalosCluster, TalosMachine};
@@ -73,6 +74,12 @@ impl Pending {
                         .push(machine.label());
                 }
             }
+        }
+        // The status reports a pruned folder even if no machine waits because of it.
+        if changes.is_empty()
+            && let Some(lost_at) = pruned::lost_at(cluster)
+        {
+            return Self::single_entry(cluster, &pruned::acceptance(lost_at));
         }
         for names in changes.values_mut() {
             names.sort();
@@ -159,7 +166,7 @@ pub fn describe(change: &RiskyChange) -> String {
             "{setting}: the firewall closes port 50000 to Pods, so Ichor cannot reach the machine on which it runs. Add {value} to the rule instead"
         ),
         Acceptance::OUTSIDE_SUBNETS => format!(
-            "{setting}: the machine has no address in {value}, so etcd or the kubelet may not start. Compare the list with the machine's addresses. A VIP does not count, and an entry with ! needs another before it, such as 0.0.0.0/0"
+            "{setting}: the machine has no usable address in {value}, so etcd or the kubelet may not start. An address does not count if its link has no carrier or does not exist, if it is in the pod or service network, or if it is a VIP. An entry with ! needs another before it, such as 0.0.0.0/0"
         ),
         Acceptance::WITHOUT_VIP => format!(
             "{setting}: new control planes cannot hold {value}, so the endpoint is down when the others are"
@@ -309,6 +316,36 @@ mod tests {
         let spec = json!({"approval": "Approved", "hostname": name, "identity": {"uuid": name}});
         let machine = json!({"metadata": {"name": name}, "spec": spec, "status": status});
         serde_json::from_value(machine).expect("a machine")
+    }
+
+    #[test]
+    fn a_pruned_folder_can_be_accepted_although_no_machine_waits() {
+        let time = "2026-01-01T00:00:00Z";
+        for (status, want) in [
+            ("True", vec![Acceptance::new("pruned", time)]),
+            ("False", vec![]),
+        ] {
+            let record = json!({"type": "Pruned", "status": status, "reason": "", "message": "", "lastTransitionTime": time});
+            let cluster = json!({
+                "metadata": {}, "status": {"conditions": [record]},
+                "spec": {"endpoint": "", "talosVersion": "", "kubernetesVersion": "", "secretsBundleRef": {"name": "keys"}, "kubernetesAccess": "self"},
+            });
+            let cluster = serde_json::from_value(cluster).expect("a cluster");
+            assert_eq!(Vec::from_iter(Pending::of(&cluster, []).accept), want);
+        }
+    }
+
+    #[test]
+    fn the_hold_for_subnets_says_why_an_address_may_not_count() {
+        let text = describe(&RiskyChange {
+            setting: Acceptance::OUTSIDE_SUBNETS.to_owned(),
+            value: "validSubnets=10.5.1.0/24".to_owned(),
+            current: None,
+        })
+        .to_string();
+        for cause in ["no carrier", "does not exist", "pod or service network"] {
+            assert!(text.contains(cause), "{text}");
+        }
     }
 
     #[test]

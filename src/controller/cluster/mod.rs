@@ -8,7 +8,7 @@ mod nodes;
 pub use metrics::ClusterMetrics as Metrics;
 
 use crate::access::{CredentialUnavailable, Managed};
-use crate::controller::commits::count_declared;
+use crate::controller::commits::{count_declared, revision};
 use crate::controller::services::Services;
 use crate::kit::digest::digest;
 use crate::kit::events::Events;
@@ -279,7 +279,12 @@ impl ClusterReconciler {
             Some(_) => pruned::Edits::Ongoing,
             None => pruned::Edits::Stopped,
         };
-        pruned::report(&mut status, &cluster, declared, edits, now);
+        let folder = self.folder(&cluster, declared, &machines);
+        pruned::report_folder(&mut status, &cluster, &folder, declared, edits, now);
+        // The comparisons of the machines may end the loss, but do not wake this reconciler.
+        if folder != pruned::Folder::Intact {
+            again = again.min(wait.unwrap_or(self.services.recheck));
+        }
         if quiet::report(&mut status, &cluster, wait.is_some(), now)
             || pruned::expires_when_edits_stop(&status, declared)
         {
@@ -301,6 +306,34 @@ impl ClusterReconciler {
             self.known.set(cluster.name_any(), ());
         }
         Ok(next)
+    }
+
+    /// Finds out whether the patches and storages of a cluster, and their settings, are gone.
+    fn folder(
+        &self,
+        cluster: &TalosCluster,
+        declared: pruned::Count,
+        machines: &[&TalosMachine],
+    ) -> pruned::Folder {
+        let folder = pruned::Folder::of(cluster, declared);
+        if folder == pruned::Folder::Intact {
+            return folder;
+        }
+        let lossless: Vec<_> = machines
+            .iter()
+            .filter(|machine| machine.is_approved())
+            .map(|machine| self.services.lossless.get(&machine.uid()?))
+            .collect();
+        let objects = revision(
+            &cluster.name_any(),
+            &self.patches.all(),
+            &self.storages.all(),
+        );
+        if objects.restores(cluster, &lossless) {
+            pruned::Folder::Intact
+        } else {
+            folder
+        }
     }
 
     /// Creates the operations that the policies ask for. Returns the time after which they must decide again.

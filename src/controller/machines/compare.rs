@@ -49,10 +49,18 @@ pub async fn compare(
             if used.patches.iter().any(|it| it.spec.secret_ref.is_some()) {
                 objects = Some(state(context, cluster, &used.patches));
             }
+            let uid = facts.machine.uid().unwrap_or_default();
+            if update.lost_parts().next().is_some() {
+                context.services.lossless.forget(&uid);
+            } else {
+                context
+                    .services
+                    .lossless
+                    .set(uid.clone(), sources.revision());
+            }
             if update.differences.is_empty() {
                 let verified = Verified::new(update.rendered.hash(), used.patches.iter())
                     .with_storages(&used.storages);
-                let uid = facts.machine.uid().unwrap_or_default();
                 context.services.verified.set(uid, verified);
             }
             Comparison::Update(Box::new(update))

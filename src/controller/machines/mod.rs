@@ -204,6 +204,7 @@ impl Reconciler for Machines {
         let context = &*self.0;
         machine_reconciler::forget(context, machine);
         context.services.verified.forget(uid(machine));
+        context.services.lossless.forget(uid(machine));
         node::uncordon_deleted(context, machine).await;
     }
 }

@@ -28,14 +28,11 @@ async fn kubectl_takes_over_fields_and_a_deleted_folder_changes_no_machine() -> 
         Value::Null
     );
     git.is_healthy().await?;
-    eventually("the record of the folder", async || {
-        let cluster = git.stored("TalosCluster", "plain").await?;
-        Ok(cluster["status"]
-            .to_string()
-            .contains("DeclaredInFiles")
-            .then_some(()))
-    })
-    .await?;
+    has_reason(&git, "DeclaredInFiles").await?;
+    Box::pin(created_patches_end_a_loss(&git)).await?;
+    git.commit().await?;
+    has_reason(&git, "DeclaredInFiles").await?;
+    git.is_healthy().await?;
 
     let kubectl = git.world.plane.kubectl();
     let without = tempfile::tempdir()?;
@@ -92,4 +89,37 @@ async fn kubectl_takes_over_fields_and_a_deleted_folder_changes_no_machine() -> 
     .await?;
     ensure_eq!(git.changes(), 0);
     Ok(())
+}
+
+/// Deletes the applied patches, and brings them back with `kubectl create`.
+async fn created_patches_end_a_loss(git: &Repository) -> Result<()> {
+    let kubectl = git.world.plane.kubectl();
+    let patches: Vec<_> = git
+        .files
+        .iter()
+        .filter(|file| file["kind"] == PATCH)
+        .collect();
+    let list = json!({"apiVersion": "v1", "kind": "List", "items": patches}).to_string();
+    check_output(&kubectl.pipe(&["delete", "-f", "-"], &list).await?, 0, &[])?;
+    has_reason(git, "FilesDeleted").await?;
+    git.machines_say("Apply them again").await?;
+    let status = run(&kubectl, &["status", "-o", "json"], "").await?;
+    ensure!(status.out.contains("FilesDeleted"), "{status:?}");
+    check_output(&kubectl.pipe(&["create", "-f", "-"], &list).await?, 0, &[])?;
+    has_reason(git, "Declared").await
+}
+
+/// Waits until a condition of the cluster has this reason.
+async fn has_reason(git: &Repository, reason: &str) -> Result<()> {
+    eventually(reason, async || {
+        let cluster = git.stored("TalosCluster", "plain").await?;
+        let mut conditions = cluster["status"]["conditions"]
+            .as_array()
+            .into_iter()
+            .flatten();
+        Ok(conditions
+            .any(|condition| condition["reason"] == reason)
+            .then_some(()))
+    })
+    .await
 }

@@ -77,7 +77,6 @@ pub(crate) fn pruned_patches_hold(facts: &Facts, settings: &Settings) -> Option<
 }
 
 /// Whether an update removes or replaces a value, other than by reverting a failed change.
-/// Replacements count because a pruned setting may fall back to its default.
 fn removes_or_replaces_values(facts: &Facts, update: &Update) -> bool {
     let failed: Vec<_> = facts
         .others
@@ -89,8 +88,6 @@ fn removes_or_replaces_values(facts: &Facts, update: &Update) -> bool {
         .filter_map(unproven_content)
         .collect();
     update
-        .parts
-        .iter()
-        .filter(|part| part.before.is_some())
+        .lost_parts()
         .any(|part| !failed.iter().any(|change| change.is_reverted_by(part)))
 }
