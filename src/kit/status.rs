@@ -6,6 +6,7 @@ use super::{Next, is_conflict};
 use crate::runtime::clock;
 use ichor_core::Notice;
 use ichor_core::common::status::{same, set_progress};
+use ichor_crds::is_copied;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::api::PostParams;
 use kube::core::object::HasStatus;
@@ -61,7 +62,8 @@ pub async fn put<K: Reported>(
     status: K::Status,
 ) -> Result<K, kube::Error> {
     // A request that waits for a consent is in progress, not stalled: it needs the person, but nothing is wrong.
-    replace(api, object, status, false).await
+    // An inactive copy is stalled, or Flux would wait for it at every commit.
+    replace(api, object, status, is_copied(object)).await
 }
 
 /// An object after a recorded call.

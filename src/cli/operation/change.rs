@@ -39,6 +39,12 @@ pub async fn resume(args: &ResumeArgs) -> anyhow::Result<Outcome> {
     let found = find_operation(&client, kube.namespace(), &args.operation.name).await?;
     refuse_completed(&found)?;
     ensure!(
+        State::of(&found) != State::Copied,
+        "{} is an inactive copy, which a resume does not start. {}",
+        resource_name(&found),
+        State::Copied.next(&found)
+    );
+    ensure!(
         State::of(&found) != State::Unconfirmed || failure(&found).is_some(),
         "{} is not paused, but waits for a confirmation. {}",
         resource_name(&found),

@@ -1,6 +1,6 @@
 //! Tests operations on machines that are not as their objects say.
 
-use crate::cli::terminal::check_output;
+use crate::cli::terminal::{check_output, run};
 use crate::operations::{Target, condition, failure, phase};
 use anyhow::{Result, ensure};
 use ichor_crds::conditions::WAITING;
@@ -139,6 +139,10 @@ async fn a_reset_from_flux_runs_once_although_its_object_is_deleted() -> Result<
     let copy = target.operations.get("repeated").await?;
     ensure!(ichor_crds::is_copied(&copy), "{copy:?}");
     ensure_eq!(phase(&copy), OperationPhase::Pending);
+    let shown = ["Stalled", "Reconciling", "Failed"].map(|kind| condition(&copy, kind).is_some());
+    ensure_eq!(shown, [true, false, false]);
+    let resumed = run(kubectl, &["operation", "resume", "repeated"], "").await?;
+    check_output(&resumed, 1, &["inactive copy", "ichor.maesh.dev/copied-"])?;
     ensure_eq!(calls(&target, "Reset"), 1);
 
     // A person can start it, and Flux does not bring the mark back.
