@@ -110,7 +110,8 @@ pub(crate) trait AdmissionKind:
         std::future::ready(None)
     }
 
-    /// Whether the request creates an action again that Flux or Argo CD has created before.
+    /// Whether the request creates an action again that Flux, Argo CD or the policy for power cuts
+    /// has created before.
     /// Admission then marks it as a copy [git-repeats-nothing].
     fn is_repeated(
         _: &Facts<Self>,
@@ -157,6 +158,8 @@ pub(crate) enum Origin {
     AppliedFile,
     /// A command creates it once.
     Command,
+    /// Ichor's controller creates it: the object has no other field manager.
+    Controller,
 }
 
 /// The facts about a request that require no lookup.

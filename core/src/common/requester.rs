@@ -6,6 +6,9 @@ use kube::core::ObjectMeta;
 /// The beginning of the name of each shutdown that `spec.powerCut` creates.
 pub(crate) const POWER_CUT_PREFIX: &str = "power-cut-";
 
+/// The field manager of the controller, which is the same under any user name.
+pub const CONTROLLER_MANAGER: &str = "ichor-controller";
+
 /// Who has created an object. The names are not escaped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Requester<'a> {

@@ -16,6 +16,7 @@ use crate::kit::memory::Memory;
 use crate::kit::{Manager, Next, Reconciler, Store, status};
 use crate::runtime::{clock, duration};
 use ichor_core::cluster::mains_power;
+use ichor_core::common::requester::CONTROLLER_MANAGER;
 use ichor_core::common::text::remote;
 use ichor_core::operations::power_policy::{self, Facts, Policy, Watch};
 use ichor_crds::{TalosCluster, TalosClusterStatus, TalosOperation, UpsAddress};
@@ -172,7 +173,12 @@ impl UpsReconciler {
     /// Creates the shutdown operation. An error gives the reason for the status. After a timeout,
     /// the operation may exist all the same.
     async fn create_shutdown(&self, shutdown: &TalosOperation) -> Result<(), String> {
-        let params = PostParams::default();
+        // Admission takes this shutdown for a copy if it has another field manager. The default is
+        // from the user agent, which a proxy may replace.
+        let params = PostParams {
+            field_manager: Some(CONTROLLER_MANAGER.to_owned()),
+            ..PostParams::default()
+        };
         match timeout(
             REQUEST_TIMEOUT,
             self.new_operations.create(&params, shutdown),

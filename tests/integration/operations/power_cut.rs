@@ -13,7 +13,7 @@ use ichor_ground::{
     ClusterSetup, ControlPlane, Controller, GroundCluster, Kubectl, World, ensure_eq, eventually,
 };
 use ichor_simulator::{Action, Fault, NodeHandle};
-use kube::api::ListParams;
+use kube::api::{ListParams, PostParams};
 use kube::{Api, ResourceExt as _};
 use serde_json::{Value, json};
 
@@ -184,7 +184,27 @@ async fn without_the_webhook_a_low_battery_stops_the_cluster_and_the_status_says
     check_output(&shown, 0, &["created by the power-cut policy"])?;
 
     point_webhooks_at(&kubectl, options.webhook.port()).await?;
-    status_is(false).await.map(drop)
+    status_is(false).await?;
+    only_an_export_is_a_copy(&rack.target.operations, shutdown).await
+}
+
+/// Creates the shutdown of the policy again: as a controller with another user name would, and from
+/// an export.
+async fn only_an_export_is_a_copy(
+    operations: &Api<TalosOperation>,
+    mut shutdown: TalosOperation,
+) -> Result<()> {
+    shutdown.metadata.name = Some("power-cut-exported".to_owned());
+    shutdown.metadata.resource_version = None;
+    for (manager, is_copy) in [("ichor-controller", false), ("kubectl-create", true)] {
+        let params = PostParams {
+            dry_run: true,
+            field_manager: Some(manager.to_owned()),
+        };
+        let created = operations.create(&params, &shutdown).await?;
+        ensure_eq!(ichor_crds::is_copied(&created), is_copy);
+    }
+    Ok(())
 }
 
 /// Makes the API server call Ichor's webhooks at this port.

@@ -2,6 +2,7 @@
 
 use crate::request::Origin;
 use ichor_core::common::applied::{LAST_APPLIED, is_applied};
+use ichor_core::common::requester::CONTROLLER_MANAGER;
 use ichor_core::config::target::blank;
 use ichor_core::git::tools::Tool;
 use jiff::Timestamp;
@@ -190,10 +191,13 @@ impl<'a> Stored<'a> {
             },
             data: Value::Null,
         };
+        let mut managers = object.metadata.managed_fields.iter().flatten();
         if Tool::of(&object.metadata).is_some() {
             Origin::Git
         } else if is_applied(&object) {
             Origin::AppliedFile
+        } else if managers.all(|entry| entry.manager.as_deref() == Some(CONTROLLER_MANAGER)) {
+            Origin::Controller
         } else {
             Origin::Command
         }

@@ -24,8 +24,8 @@ use candidates::Candidates;
 use ichor_core::git::repeats;
 use ichor_core::operations::{Kind, Request, Verb, wipe};
 use ichor_crds::{
-    MachineTarget, OperationKind, TalosCluster, TalosEtcdBackup, TalosMachine, TalosOperation,
-    TalosOperationSpec, is_object_name,
+    AUTOMATIC, MachineTarget, OperationKind, TalosCluster, TalosEtcdBackup, TalosMachine,
+    TalosOperation, TalosOperationSpec, is_object_name,
 };
 use serde_json::Value;
 use tokio::try_join;
@@ -171,6 +171,11 @@ impl AdmissionKind for TalosOperation {
         let Some(spec) = facts.created() else {
             return Ok(false);
         };
+        // The shutdown for a power cut usually skips the webhook, so its export lacks the
+        // annotations that show other copies [copies-start-nothing].
+        if Request::of(spec).has_deadline() && facts.labels.contains_key(AUTOMATIC) {
+            return Ok(facts.origin != Some(Origin::Controller));
+        }
         let may_be_recorded = facts.origin == Some(Origin::Git)
             && repeats::is_harmful(spec.kind)
             && facts.is_in_ichor_namespace();

@@ -5,6 +5,7 @@ use crate::ports::{Access, LookupError};
 use crate::stub::Stub;
 use crate::test_webhook::{create, object, update, with};
 use ichor_core::git::repeats;
+use ichor_crds::AUTOMATIC;
 use k8s_openapi::api::coordination::v1::Lease;
 use serde_json::{Value, json};
 
@@ -140,6 +141,32 @@ async fn a_recorded_request_from_git_is_a_copy_and_one_from_kubectl_gets_a_warni
         response.check_warning(want);
         let mark = &response.object["metadata"]["annotations"][COPIED];
         assert_eq!(mark == "true", want == COPY, "{what}");
+    }
+}
+
+/// The caller is not the controller's usual service account, whose shutdown skips the webhook.
+#[tokio::test]
+async fn the_shutdown_for_a_power_cut_is_a_copy_unless_the_controller_creates_it() {
+    for (managers, label, is_copy) in [
+        (&["ichor-controller"][..], AUTOMATIC, false),
+        (&[], AUTOMATIC, false),
+        (&["kubectl-create"], AUTOMATIC, true),
+        (&["kustomize-controller"], AUTOMATIC, true),
+        (&["ichor-controller", "velero"], AUTOMATIC, true),
+        (&["kubectl-create"], "other", false),
+    ] {
+        let entries = managers
+            .iter()
+            .map(|manager| json!({"manager": manager, "operation": "Update", "time": NOW}));
+        let changes = [
+            ("/metadata/labels", json!({label: "true"})),
+            ("/metadata/managedFields", entries.collect()),
+            ("/spec/shutdown", json!({"within": "3m"})),
+        ];
+        let response = create(stub(), &with(shutdown(), &changes)).await;
+        response.check("");
+        let mark = &response.object["metadata"]["annotations"][COPIED];
+        assert_eq!(mark == "true", is_copy, "{managers:?} {label}");
     }
 }
 
