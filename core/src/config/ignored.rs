@@ -1,4 +1,4 @@
-//! Finds values that pass Talos's validation, but have no effect because they cannot be parsed.
+//! Finds values that pass Talos's validation, but cannot be used, and says what happens instead.
 //!
 //! The comments name Talos's source files relative to `internal/app/machined/pkg/controllers` or
 //! `pkg/machinery/config/types`. A setting of a newer document kind is not listed if Talos's
@@ -9,49 +9,70 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use ichor_machineconfig::Config;
 use serde_json::Value;
+use std::fmt;
 use std::net::{IpAddr, Ipv6Addr};
 
-/// The settings to check: the kind of a document, the path of the setting in that document, and the
-/// form that its values must have. A path passes through lists, and `*` is any key of a map.
+/// The settings to check: the kind of a document, the path of the setting in that document, the form
+/// that its values must have, and the effect of another value.
+///
+/// A path passes through lists, and `*` is any key of a map.
 #[rustfmt::skip]
-const SETTINGS: [(&str, &str, Form); 24] = [
+const SETTINGS: [(&str, &str, Form, &str); 25] = [
     // v1alpha1/v1alpha1_network_bridge.go drops the entry.
-    (MAIN, "machine.network.nameservers", Form::Address),
-    // internal/pkg/ntp/ntp.go skips a server that it cannot look up.
-    (MAIN, "machine.time.servers", Form::TimeServer),
-    ("TimeSyncConfig", "ntp.servers", Form::NtsServer),
+    (MAIN, "machine.network.nameservers", Form::Address, "ignores"),
+    // internal/pkg/ntp/ntp.go skips a server that it cannot look up, and
+    // network/timeserver_merge.go has dropped the default servers.
+    (MAIN, "machine.time.servers", Form::TimeServer, NO_TIME),
+    ("TimeSyncConfig", "ntp.servers", Form::TimeServer, NO_TIME),
     // secrets/root.go puts any other text into the certificate as a name, which no client asks for.
-    (MAIN, "machine.certSANs", Form::CertificateName),
-    (MAIN, "cluster.apiServer.certSANs", Form::CertificateName),
-    ("KubeAPIServerConfig", "certExtraSANs", Form::CertificateName),
+    (MAIN, "machine.certSANs", Form::CertificateName, NO_NAME),
+    (MAIN, "cluster.apiServer.certSANs", Form::CertificateName, NO_NAME),
+    ("KubeAPIServerConfig", "certExtraSANs", Form::CertificateName, NO_NAME),
     // network/device_config.go compares the pattern with the address as Go prints it.
-    (MAIN, "machine.network.interfaces.deviceSelector.hardwareAddr", Form::MacPattern),
-    (MAIN, "machine.network.interfaces.deviceSelector.permanentAddr", Form::MacPattern),
-    (MAIN, "machine.network.interfaces.bond.deviceSelectors.hardwareAddr", Form::MacPattern),
-    (MAIN, "machine.network.interfaces.bond.deviceSelectors.permanentAddr", Form::MacPattern),
+    (MAIN, "machine.network.interfaces.deviceSelector.hardwareAddr", Form::MacPattern, NO_LINK),
+    (MAIN, "machine.network.interfaces.deviceSelector.permanentAddr", Form::MacPattern, NO_LINK),
+    (MAIN, "machine.network.interfaces.bond.deviceSelectors.hardwareAddr", Form::MacPattern, NO_BOND_LINK),
+    (MAIN, "machine.network.interfaces.bond.deviceSelectors.permanentAddr", Form::MacPattern, NO_BOND_LINK),
+    // The function mac() of pkg/machinery/cel prints an address in the same way.
+    ("LinkAliasConfig", "selector.match", Form::LinkSelector, "its MAC address matches no link"),
     // network/address_config.go skips the address.
-    (MAIN, "machine.network.interfaces.vlans.addresses", Form::Prefix),
-    (MAIN, "machine.network.interfaces.vlans.cidr", Form::Prefix),
+    (MAIN, "machine.network.interfaces.vlans.addresses", Form::Prefix, NO_ADDRESS),
+    (MAIN, "machine.network.interfaces.vlans.cidr", Form::Prefix, NO_ADDRESS),
     // network/etcfile.go writes these into /etc/hosts and /etc/resolv.conf as they are.
-    (MAIN, "machine.network.extraHostEntries.ip", Form::Address),
-    (MAIN, "machine.network.extraHostEntries.aliases", Form::Names),
-    ("StaticHostConfig", "hostnames", Form::Names),
-    (MAIN, "machine.network.searchDomains", Form::Names),
-    ("ResolverConfig", "searchDomains.domains", Form::Names),
-    // k8s/kubelet_config.go passes the entry to the kubelet, which drops it.
-    (MAIN, "machine.kubelet.clusterDNS", Form::Address),
-    ("KubeletConfig", "clusterDNS", Form::Address),
+    (MAIN, "machine.network.extraHostEntries.ip", Form::Address, "the names of that entry do not resolve"),
+    (MAIN, "machine.network.extraHostEntries.aliases", Form::Names, NO_HOST),
+    ("StaticHostConfig", "hostnames", Form::Names, NO_HOST),
+    (MAIN, "machine.network.searchDomains", Form::Names, NO_SEARCH),
+    ("ResolverConfig", "searchDomains.domains", Form::Names, NO_SEARCH),
+    // k8s/kubelet_config.go passes the list to the kubelet instead of the default, and the kubelet
+    // drops the entry.
+    (MAIN, "machine.kubelet.clusterDNS", Form::Address, NO_SERVICES),
+    ("KubeletConfig", "clusterDNS", Form::Address, NO_SERVICES),
     // v1alpha1/v1alpha1_provider.go reads an unknown provider as "none", so nothing is encrypted.
-    (MAIN, "machine.systemDiskEncryption.state.provider", Form::Provider),
-    (MAIN, "machine.systemDiskEncryption.ephemeral.provider", Form::Provider),
+    (MAIN, "machine.systemDiskEncryption.state.provider", Form::Provider, NO_ENCRYPTION),
+    (MAIN, "machine.systemDiskEncryption.ephemeral.provider", Form::Provider, NO_ENCRYPTION),
     // Go's pools of certificates skip all text that is not PEM.
-    (MAIN, "machine.registries.config.*.tls.ca", Form::EncodedPem),
-    ("TrustedRootsConfig", "certificates", Form::Pem),
+    (MAIN, "machine.registries.config.*.tls.ca", Form::EncodedPem, "does not trust, so pulls from that registry may fail"),
+    ("TrustedRootsConfig", "certificates", Form::Pem, "does not add to its trusted CAs"),
     // internal/pkg/ntp/ntp.go takes any other text for the name of a server.
-    ("TimeSyncConfig", "ptp.devices", Form::Device),
+    ("TimeSyncConfig", "ptp.devices", Form::Device, NO_TIME),
 ];
 
-/// Describes a value that has no effect. It quotes neither the value nor any map key, because they
+// The effects. Each completes the sentence "… has a value that Talos accepts, but …".
+const NO_TIME: &str = "skips, and the list replaces the default servers, so the clock may not sync";
+const NO_NAME: &str = "the certificate gets it as a name that no client asks for";
+const NO_LINK: &str = "that matches no link, so none gets these settings";
+const NO_BOND_LINK: &str = "that adds no link to the bond";
+const NO_ADDRESS: &str = "the VLAN does not get that address";
+const NO_HOST: &str = "that name does not resolve";
+const NO_SEARCH: &str =
+    "no name resolves in that domain, and the list may replace the domains from DHCP";
+const NO_SERVICES: &str =
+    "the kubelet drops it, and the list replaces the default, so Pods may not resolve Services";
+const NO_ENCRYPTION: &str =
+    "a new partition is then not encrypted, and an encrypted one is not unlocked";
+
+/// Describes a value that cannot be used. It quotes neither the value nor any map key, because they
 /// may be secret.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ignored {
@@ -59,8 +80,20 @@ pub struct Ignored {
     pub setting: String,
     /// The required form. It completes the sentence "each value must be …".
     pub wanted: &'static str,
+    /// What happens because of the value.
+    pub effect: &'static str,
     /// Whether the value has a `${…}`, which a tool may still replace.
     pub has_variable: bool,
+}
+
+impl fmt::Display for Ignored {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "{} has a value that Talos accepts, but {}; each must be {}",
+            self.setting, self.effect, self.wanted
+        )
+    }
 }
 
 /// Whether the text of a patch may have one of the checked settings. This test is much faster than
@@ -68,17 +101,18 @@ pub struct Ignored {
 pub fn may_be_in(patch: &str) -> bool {
     SETTINGS
         .iter()
-        .any(|(_, path, _)| path.split('.').all(|key| key == "*" || patch.contains(key)))
+        .any(|(_, path, ..)| path.split('.').all(|key| key == "*" || patch.contains(key)))
 }
 
-/// Returns the values of a configuration that have no effect.
+/// Returns the values of a configuration that cannot be used.
 pub fn values(config: &Config) -> Vec<Ignored> {
     let mut ignored = Vec::new();
     for document in config.documents() {
-        for (kind, path, form) in SETTINGS {
+        for (kind, path, form, effect) in SETTINGS {
             if kind != document.kind() {
                 continue;
             }
+            let form = form.in_document(document.value());
             let keys: Vec<&str> = path.split('.').collect();
             let wrong = texts_at(document.value(), &keys)
                 .into_iter()
@@ -90,6 +124,7 @@ pub fn values(config: &Config) -> Vec<Ignored> {
                     format!("{kind}.{path}")
                 },
                 wanted: form.describe(),
+                effect,
                 has_variable: text.contains("${"),
             }));
         }
@@ -121,16 +156,27 @@ enum Form {
     Names,
     CertificateName,
     TimeServer,
-    /// A time server that may use NTS, whose client also takes a name with a port.
+    /// A time server that uses NTS, whose client also takes a name with a port.
     NtsServer,
     Device,
     MacPattern,
+    /// An expression in CEL, which may compare MAC addresses.
+    LinkSelector,
     Provider,
     Pem,
     EncodedPem,
 }
 
 impl Form {
+    /// Adapts the form to the other settings of its document.
+    fn in_document(self, document: &Value) -> Self {
+        if matches!(self, Self::TimeServer) && document["ntp"]["useNTS"] == true {
+            Self::NtsServer
+        } else {
+            self
+        }
+    }
+
     fn allows(self, text: &str) -> bool {
         match self {
             Self::Address => is_address(text),
@@ -153,6 +199,7 @@ impl Form {
             }
             Self::Device => text.starts_with("/dev/"),
             Self::MacPattern => is_mac_pattern(text),
+            Self::LinkSelector => compared_macs(text).into_iter().all(is_mac_pattern),
             Self::Provider => matches!(text.to_ascii_lowercase().as_str(), "luks2" | "none"),
             Self::Pem => text
                 .lines()
@@ -168,14 +215,16 @@ impl Form {
             Self::Address => "one IP address, without a port or a prefix length",
             Self::Prefix => "an IP address with a prefix length, such as 10.5.0.7/24",
             Self::Names => "one DNS name, without a wildcard",
-            Self::CertificateName | Self::TimeServer | Self::NtsServer => {
+            Self::CertificateName | Self::TimeServer => {
                 "one IP address or DNS name, without a scheme, a port or a prefix length"
             }
+            Self::NtsServer => "one DNS name, without a scheme",
+            Self::LinkSelector => "in lower case with colons, as mac() returns it",
             Self::Device => "a device such as /dev/ptp0",
             Self::MacPattern => {
                 "a MAC address in lower case with colons, in which * matches any part"
             }
-            Self::Provider => "luks2, or the partition is not encrypted",
+            Self::Provider => "luks2",
             Self::Pem => "certificates in PEM, not encoded and without extra indentation",
             Self::EncodedPem => "a certificate in PEM, encoded once with base64",
         }
@@ -215,6 +264,34 @@ fn is_mac_pattern(text: &str) -> bool {
     text.bytes().all(is_allowed) && (is_whole || text.contains('*'))
 }
 
+/// Returns the strings that an expression compares directly with `mac(…)`: by `==`, `!=`, `in` or
+/// `glob`. An empty string is left out, because it stands for a link without an address.
+fn compared_macs(expression: &str) -> Vec<&str> {
+    // Code and strings alternate, so each window is a string with the code around it.
+    let pieces: Vec<&str> = expression.split(['"', '\'']).collect();
+    let mut macs = Vec::new();
+    let mut is_in_list = false;
+    for window in pieces.windows(3).step_by(2) {
+        let before: String = window[0].split_whitespace().collect();
+        let after: String = window[2].split_whitespace().collect();
+        let operator_before = before
+            .rsplit_once("mac(")
+            .and_then(|(_, call)| call.split_once(')'))
+            .map(|(_, operator)| operator);
+        let operator_after = after.split_once("mac(").map(|(operator, _)| operator);
+        is_in_list = operator_before == Some("in[") || (is_in_list && before == ",");
+        let is_compared = is_in_list
+            || matches!(operator_before, Some("==" | "!="))
+            || matches!(operator_after, Some("==" | "!="))
+            || (before.ends_with("glob(") && operator_after == Some(","));
+        let is_computed = before.ends_with('+') || after.starts_with(['+', '.']);
+        if is_compared && !is_computed && !window[1].is_empty() {
+            macs.push(window[1]);
+        }
+    }
+    macs
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -229,7 +306,7 @@ mod tests {
         let encoded = STANDARD.encode(PEM);
         let twice = STANDARD.encode(&encoded);
         #[rustfmt::skip]
-        let cases: [(Form, &[&str], &[&str]); 11] = [
+        let cases: [(Form, &[&str], &[&str]); 12] = [
             (Form::Address, &["192.0.2.1", "2001:db8::1", "fe80::1%eth0.7"],
                 &["", "192.168.1", "192.0.2.1, 1.1.1.1", "192.0.2.01", "192.0.2.1:53", "192.0.2.1/24", " 192.0.2.1", "dns.example", "${DNS}"]),
             (Form::Prefix, &["10.5.0.7/24"], &["10.5.0.7"]),
@@ -239,6 +316,11 @@ mod tests {
             (Form::NtsServer, &["time.example:4460", "2001:db8::1"], &["192.0.2.1:123", "a.example b.example"]),
             (Form::Device, &["/dev/ptp_kvm"], &["ptp0"]),
             (Form::MacPattern, &["52:54:00:ab:cd:ef", "52:54:*", "*"], &["52:54:00:AB:CD:EF", "52-54-00-ab-cd-ef", "525400abcdef", "52:54:00:ab:cd"]),
+            (Form::LinkSelector,
+                &["true", "mac(link.permanent_addr) == '52:54:00:ab:cd:ef' && link.driver == 'Virtio-Net'", "mac(link.permanent_addr) != ''",
+                    "glob('52:54:*', mac(link.permanent_addr))", "mac(link.permanent_addr) == '52:54:' + '00:ab:cd:ef'", "link.driver in ['A', 'B']"],
+                &[r#"mac(link.permanent_addr) == "52:54:00:AB:CD:EF""#, "'52-54-00-ab-cd-ef' == mac(link.hardware_addr)",
+                    "glob('52:AB:*', mac(link.permanent_addr))", "mac(link.permanent_addr) in ['52:54:00:ab:cd:ef', '52:54:00:AB:CD:00']"]),
             (Form::Provider, &["luks2", "LUKS2", "none"], &["luks"]),
             (Form::Pem, &[PEM], &[indented.as_str(), encoded.as_str(), "/etc/ca.crt"]),
             (Form::EncodedPem, &[encoded.as_str()], &[twice.as_str()]),
@@ -261,8 +343,12 @@ mod tests {
             "nameservers", "servers", "certSANs", "certExtraSANs", "interfaces", "deviceSelectors", "vlans", "addresses", "extraHostEntries",
             "aliases", "hostnames", "domains", "clusterDNS", "devices",
         ];
-        for (kind, path, _) in SETTINGS {
-            let mut document = json!("+w==");
+        for (kind, path, ..) in SETTINGS {
+            let mut document = if kind == "LinkAliasConfig" {
+                json!("mac(link.permanent_addr) == 'A'")
+            } else {
+                json!("+w==")
+            };
             for key in path.rsplit('.') {
                 if lists.contains(&key) || (kind == MAIN && key == "searchDomains") {
                     document = json!([document]);
@@ -275,7 +361,10 @@ mod tests {
                 document["kind"] = json!(kind);
                 text.push_str("machine: {}\n---\n");
             }
-            if matches!(kind, "StaticHostConfig" | "TrustedRootsConfig") {
+            if matches!(
+                kind,
+                "LinkAliasConfig" | "StaticHostConfig" | "TrustedRootsConfig"
+            ) {
                 document["name"] = json!("192.0.2.1");
             }
             text.push_str(&document.to_string());
@@ -283,6 +372,26 @@ mod tests {
             let found = values(&Config::parse(&text).expect(&text));
             assert_eq!(found.len(), 1, "{text}");
             assert!(found[0].setting.ends_with(path), "{text}");
+            // The API server may cut a warning after 256 characters.
+            let warning = format!("spec.secretRef: {} (and 9 more)", found[0]);
+            assert!(warning.len() <= 256, "{warning}");
+        }
+    }
+
+    #[test]
+    fn a_warning_names_the_effect() {
+        #[rustfmt::skip]
+        let rows = [
+            ("machine: {kubelet: {clusterDNS: [10.96.0.10/32]}}", "Pods may not resolve Services"),
+            ("machine: {systemDiskEncryption: {state: {provider: luks}}}", "not encrypted"),
+            ("{apiVersion: v1alpha1, kind: TimeSyncConfig, ntp: {servers: ['ntp.lan:123']}}", "the clock may not sync"),
+            ("{apiVersion: v1alpha1, kind: TimeSyncConfig, ntp: {servers: ['ntp.lan:4460'], useNTS: true}}", ""),
+        ];
+        for (text, want) in rows {
+            let found = values(&Config::parse(text).expect(text));
+            let warning = found.first().map(Ignored::to_string).unwrap_or_default();
+            assert!(warning.contains(want), "{text}: {warning}");
+            assert_eq!(warning.is_empty(), want.is_empty(), "{text}");
         }
     }
 

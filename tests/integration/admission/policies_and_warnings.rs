@@ -331,7 +331,7 @@ pub const WARNINGS: &[(&str, &str, &str, &str)] = &[
         "TalosCluster",
         "not_upgraded",
         "a newer version than the machines run",
-        "… is now …, but machines run …; to upgrade them, use …",
+        "… is now …, but machines run …; to upgrade them, use …, or set upgradePolicy: automatic",
     ),
     (
         "TalosCluster",
@@ -427,7 +427,7 @@ pub const WARNINGS: &[(&str, &str, &str, &str)] = &[
         "TalosConfigPatch",
         "value",
         "a [value that Talos accepts and then ignores](patches.md#ignored-values)",
-        "… has a value that Talos accepts, but that has no effect; each must be …",
+        "… has a value that Talos accepts, but …; each must be …",
     ),
     (
         "TalosConfigPatch",
@@ -676,6 +676,7 @@ fn the_document_lists_every_warning() -> Result<()> {
         found.push(sources.join("rules/rendered.rs"));
         found.push(sources.join("../../certs/src/bundle/values.rs"));
         found.push(sources.join("../../core/src/cluster/warnings.rs"));
+        found.push(sources.join("../../core/src/config/ignored.rs"));
         found.push(sources.join("../../core/src/config/patch_text.rs"));
         let all: Result<Vec<String>, _> = found.iter().map(fs::read_to_string).collect();
         let all = all?.concat().replace("\\\"", "\"");

@@ -1,4 +1,4 @@
-//! Warns about settings in a patch that silently have no effect. The warnings never repeat a value,
+//! Warns about settings in a patch that silently do not work. The warnings never repeat a value,
 //! because it may be secret.
 
 use super::trial::contract;
@@ -28,10 +28,7 @@ pub(super) fn value(snapshot: &Snapshot) -> Option<Warning> {
         0 => String::new(),
         more => format!(" (and {more} more)"),
     };
-    let text = format!(
-        "{} has a value that Talos accepts, but that has no effect; each must be {}{more}",
-        first.setting, first.wanted
-    );
+    let text = format!("{first}{more}");
     let kind = if first.has_variable {
         WarningKind::Variable
     } else {
