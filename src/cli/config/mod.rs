@@ -121,7 +121,12 @@ async fn compare_all(args: &DiffArgs, cluster: &str) -> anyhow::Result<ExitCode>
 
 /// Compares the configuration that a machine runs with the rendered one. Returns whether they differ.
 async fn compare(machine: &str, cluster: Option<&str>, args: &CommonArgs) -> anyhow::Result<bool> {
-    let (objects, access, client) = read(machine, cluster, args).await?;
+    let Inputs {
+        objects,
+        access,
+        client,
+        from_file,
+    } = read(machine, cluster, args).await?;
     let current = read_current(&objects, &access).await?;
     let found = config::compare(&objects, &current, access.secrets.as_ref())?;
     // Before an adoption, such objects describe nothing of the machine, so nearly every setting differs.
@@ -149,10 +154,55 @@ async fn compare(machine: &str, cluster: Option<&str>, args: &CommonArgs) -> any
     for note in verdict.notes() {
         remark(&escape_lines(&note));
     }
+    if !from_file.is_empty() {
+        let shown = [verdict.notes(), config::overrides(&objects, &from_file)].concat();
+        Box::pin(warn_about_patches(args, &objects, from_file, &shown)).await?;
+    }
     if let Some(refusal) = verdict.refusals.first() {
         anyhow::bail!("Ichor would not send this configuration: {refusal}");
     }
     Ok(!found.is_empty())
+}
+
+/// Prints the warnings that [`preview`] has for these patches on one machine, except those that are
+/// already `shown`.
+async fn warn_about_patches(
+    args: &CommonArgs,
+    objects: &Objects,
+    mut patches: Vec<TalosConfigPatch>,
+    shown: &[String],
+) -> anyhow::Result<()> {
+    let namespace = &args.connect.namespace;
+    let client = args
+        .connect
+        .warning_client(args.kube_context.as_deref())
+        .await?;
+    for patch in &patches {
+        let mut tested = patch.clone();
+        tested.metadata.namespace = Some(namespace.clone());
+        // A plain patch is named after the path of its file, which is no name for an object.
+        if args.patch.as_deref() == Some(Path::new(&patch.name_any())) {
+            tested.metadata.name = Some(random_name("diff-"));
+        }
+        // The comparison with a machine must also work for a user who may not write patches, and
+        // while the webhook is down.
+        if let Err(error) = config::test_patch(&client, &tested).await {
+            let error = anyhow::Error::from(error);
+            remark(&escape_lines(&format!(
+                "warning: the dry run of the patch has failed, so warnings may be missing: {error:#}"
+            )));
+        }
+    }
+    // A missing Secret is no error here: `read` has required those that this machine needs.
+    config::read_secrets(&client, namespace, &mut patches).await?;
+    let cluster = read_cluster(&client, namespace, Some(&objects.cluster.name_any())).await?;
+    let previews = cluster.preview(std::slice::from_ref(&objects.machine), &patches);
+    for warning in previews.iter().flat_map(|preview| &preview.warnings) {
+        if !shown.contains(warning) {
+            remark(&escape_lines(&format!("warning: {warning}")));
+        }
+    }
+    Ok(())
 }
 
 /// Shows what a patch would change on the machines of a cluster.
@@ -221,12 +271,17 @@ async fn require_secrets(
     unread.into_iter().next().map_or(Ok(()), Err)
 }
 
+/// What is needed to render the configuration of a machine, and to read the one that it runs.
+struct Inputs {
+    objects: Objects,
+    access: Access,
+    client: kube::Client,
+    /// The patches of `--patch`. Those that apply to the machine are in `objects`, too.
+    from_file: Vec<TalosConfigPatch>,
+}
+
 /// Reads the objects of the machine, and gets access to its cluster.
-async fn read(
-    machine: &str,
-    cluster: Option<&str>,
-    args: &CommonArgs,
-) -> anyhow::Result<(Objects, Access, kube::Client)> {
+async fn read(machine: &str, cluster: Option<&str>, args: &CommonArgs) -> anyhow::Result<Inputs> {
     let is_piped = |path: &Option<PathBuf>| path.as_deref().is_some_and(file::is_standard_input);
     anyhow::ensure!(
         !(is_piped(&args.patch) && is_piped(&args.talosconfig)),
@@ -236,9 +291,10 @@ async fn read(
     require_patches(&client, args).await?;
     let machine = find_machine(&client, &args.connect.namespace, cluster, machine).await?;
     let mut objects = config::read(&client, machine).await?;
-    if let Some(path) = &args.patch {
-        add_patches(&mut objects, path)?;
-    }
+    let from_file = match &args.patch {
+        Some(path) => add_patches(&mut objects, path)?,
+        None => Vec::new(),
+    };
     require_secrets(&client, &args.connect.namespace, &mut objects.patches).await?;
     let access = match &args.talosconfig {
         Some(path) => {
@@ -248,7 +304,12 @@ async fn read(
         }
         None => Access::with_bundle(&client, &objects.cluster, clock::now()).await?,
     };
-    Ok((objects, access, client))
+    Ok(Inputs {
+        objects,
+        access,
+        client,
+        from_file,
+    })
 }
 
 /// A viewer cannot read the patches. The role that can would not be enough without a talosconfig, so they learn the one that is.
@@ -264,7 +325,8 @@ async fn require_patches(client: &kube::Client, args: &CommonArgs) -> anyhow::Re
     Ok(())
 }
 
-fn add_patches(objects: &mut Objects, path: &Path) -> anyhow::Result<()> {
+/// Adds the patches of a file to the objects of a machine, and returns them.
+fn add_patches(objects: &mut Objects, path: &Path) -> anyhow::Result<Vec<TalosConfigPatch>> {
     let (name, cluster) = (path.display().to_string(), objects.cluster.name_any());
     let machines = std::slice::from_ref(&objects.machine);
     let text = file::input(path, "patch")?;
@@ -277,7 +339,7 @@ fn add_patches(objects: &mut Objects, path: &Path) -> anyhow::Result<()> {
     for warning in config::overrides(objects, &patches) {
         remark(&escape_lines(&warning));
     }
-    Ok(())
+    Ok(patches)
 }
 
 /// Keeps the patches of a file that are for this cluster, and names the others.

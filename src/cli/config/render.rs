@@ -2,7 +2,7 @@
 //! in files.
 
 use super::args::{Format, RenderArgs};
-use super::{add_patches, print, read, read_current};
+use super::{Inputs, add_patches, print, read, read_current};
 use crate::actions::config;
 use crate::actions::credentials::write_private;
 use crate::actions::etcd::offline::Offline;
@@ -32,7 +32,9 @@ pub(super) async fn render(args: &RenderArgs) -> Result<ExitCode> {
 }
 
 async fn render_from_api_server(args: &RenderArgs) -> Result<()> {
-    let (objects, access, _) = read(&args.name, args.cluster.as_deref(), &args.common).await?;
+    let Inputs {
+        objects, access, ..
+    } = read(&args.name, args.cluster.as_deref(), &args.common).await?;
     let secrets = access.secrets.as_ref();
     let current = match read_current(&objects, &access).await {
         // A user without the secrets bundle has only a talosconfig. Reading the machine's

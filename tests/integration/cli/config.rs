@@ -145,6 +145,9 @@ async fn a_configuration_is_compared_with_that_of_the_machine() -> Result<()> {
         1,
         &["machine.certSANs[0]: (none) -> a.example.com"],
     )?;
+    std::fs::write(patch, "machine: {certSANs: [1.1.1]}")?;
+    let output = run(kubectl, &[&diff[..], &["--patch", patch]].concat(), "").await?;
+    check_output(&output, 1, &["certSANs has a value that Talos accepts"])?;
     std::fs::write(patch, "machine: {token: a}")?;
     let output = run(&dora, &[&diff[..], &["--patch", patch]].concat(), "").await?;
     check_output(&output, 2, &["it may not change machine.token"])?;
