@@ -4,12 +4,13 @@ use crate::actions::api::cluster::{approved_machines, find_cluster};
 use crate::actions::operation::ClusterRequest;
 use crate::actions::operation::images::talos_versions;
 use crate::actions::view::plan::{Plan, obsolete_objects, parse_version};
+use crate::cli::objects::remark;
 use crate::cli::operation::{EXIT_CODES, RolloutArgs, StartArgs, start};
 use crate::cli::outcome::Outcome;
 use crate::cli::output::{self, OutputFormat};
 use crate::runtime::names;
 use anyhow::Context as _;
-use ichor_core::cluster::skew::{Release, kubernetes_releases};
+use ichor_core::cluster::skew::{Release, kubernetes_releases, preview_warning};
 use ichor_crds::{OperationKind, TalosCluster};
 use kube::{Client, ResourceExt as _};
 
@@ -165,6 +166,10 @@ async fn list_talos_versions(
         output::write("The Image Factory has no newer release of Talos that fits this cluster.\n")?;
     } else {
         output::write(&format!("{}\n", versions.join("\n")))?;
+    }
+    // Scripts read the list, so the warning goes to standard error.
+    if let Some(warning) = versions.iter().find_map(|version| preview_warning(version)) {
+        remark(&format!("note: {warning}"));
     }
     Ok(Outcome::Done)
 }

@@ -83,6 +83,12 @@ pub fn is_talos_preview(version: &str) -> bool {
     Minor::of(version).is_some_and(|minor| minor >= Minor::new(1, 15))
 }
 
+/// Warns if Ichor's support for a version of Talos is only a preview.
+pub fn preview_warning(version: &str) -> Option<String> {
+    let release = Minor::of(version)?;
+    is_talos_preview(version).then(|| format!("Ichor's support for Talos {release} is a preview"))
+}
+
 /// Returns the reasons why these machines cannot be upgraded to `target`, or an empty list if they
 /// can.
 pub fn refusals(product: Product, machines: &[Running<'_>], target: Minor) -> Vec<String> {
@@ -245,6 +251,15 @@ pub fn kubernetes_releases<'a>(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_support_for_talos_1_15_is_a_preview() {
+        assert_eq!(preview_warning("v1.14.3"), None);
+        assert_eq!(
+            preview_warning("v1.15.1").as_deref(),
+            Some("Ichor's support for Talos v1.15 is a preview")
+        );
+    }
 
     #[test]
     fn the_next_kubernetes_must_fit_the_talos_of_every_machine() {

@@ -119,7 +119,7 @@ pub fn add_versions<'a>(
     let text = difference(cluster, &talos, &kubernetes, &images);
     let why = policy.unwrap_or(match cluster.spec.upgrade_policy {
         Some(UpgradePolicy::Automatic) => "the upgrade policy starts nothing for this",
-        _ => "editing the TalosCluster does not upgrade its machines, but a TalosOperation does",
+        _ => "without upgradePolicy: automatic, editing the TalosCluster does not upgrade its machines, but a TalosOperation does",
     });
     let text = text.map(|text| format!("{text}; {why}"));
     status.talos_versions = listed(talos);
@@ -256,7 +256,7 @@ mod tests {
                 vec![current.clone(), runs("v1.13.4", "v1.37.2")],
                 vec![
                     "worker-2 runs Talos v1.13.4, not v1.14.0",
-                    "but a TalosOperation does",
+                    "without upgradePolicy: automatic, editing the TalosCluster does not upgrade its machines, but a TalosOperation does",
                 ],
             ),
             (

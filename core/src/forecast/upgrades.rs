@@ -3,12 +3,13 @@
 
 use super::{Change, Side, Upgrade};
 use crate::MachineExt as _;
-use crate::cluster::skew::{Product, Running};
+use crate::cluster::skew::{Product, Running, preview_warning};
 use crate::common::version::is_older;
 use crate::config::breaking;
 use crate::config::image::{self, Source};
 use crate::operations::policy::{self, Decision};
 use crate::operations::preflight;
+use crate::operations::steps::removed::unchecked_warning;
 use ichor_crds::{OperationKind, TalosCluster, TalosMachine};
 use ichor_machineconfig::{Concealed, Secrets};
 
@@ -50,7 +51,9 @@ impl<'a> Upgrades<'a> {
                 upgrade.notes = Some(breaking::release_notes(release));
                 if self.new.is_managed() && breaking::has_known_breakage(release) {
                     match self.new_side.objects(machine).render(None, secrets) {
-                        Ok(config) => upgrade.warnings = breaking::warnings(release, &config),
+                        Ok(config) => upgrade
+                            .warnings
+                            .extend(breaking::warnings(release, &config)),
                         Err(_) => change
                             .unknown
                             .push("which settings the new Talos breaks".to_owned()),
@@ -99,12 +102,16 @@ impl<'a> Upgrades<'a> {
             .iter()
             .any(|operation| operation.kind == kind);
         let running = Running::of(machine).version(product).unwrap_or_default();
+        let warning = match product {
+            Product::Talos => preview_warning(version),
+            Product::Kubernetes => unchecked_warning(version),
+        };
         Upgrade {
             product: product.name(),
             old: running.to_owned(),
             new: version.to_owned(),
             image: Vec::new(),
-            warnings: Vec::new(),
+            warnings: Vec::from_iter(warning),
             notes: None,
             automatic: (starts_now || starts_later) && !machine.has_upgrade_hold(),
             reboots: product == Product::Talos

@@ -5,11 +5,12 @@ use super::{planned, readings};
 use crate::actions::text::rows::visible;
 use crate::runtime::clock;
 use ichor_core::MachineExt as _;
-use ichor_core::cluster::skew::Running;
+use ichor_core::cluster::skew::{Running, preview_warning};
 use ichor_core::common::text::listed;
 use ichor_core::config::breaking::release_notes;
 use ichor_core::operations::preflight::{self, ConsentEntries, Facts, Hold};
 use ichor_core::operations::steps::Step;
+use ichor_core::operations::steps::removed::unchecked_warning;
 use ichor_core::operations::{Batch, Kind, Procedure, Request};
 use ichor_crds::{ManifestObject, ManifestState, TalosMachine, TalosOperation, TalosOperationSpec};
 use kube::Client;
@@ -138,6 +139,12 @@ pub async fn preview(
     }
     let left_patches = super::left_patches::warning(client, operation).await;
     preview.warnings.extend(left_patches);
+    if let Some(upgrade) = &spec.talos_upgrade {
+        preview.warnings.extend(preview_warning(&upgrade.version));
+    }
+    if let Some(upgrade) = &spec.kubernetes_upgrade {
+        preview.warnings.extend(unchecked_warning(&upgrade.version));
+    }
     let facts = Facts {
         operation,
         cluster: &cluster,

@@ -160,7 +160,8 @@ async fn talos_1_15_gets_its_own_documents_and_goes_back_without_them() -> Resul
     pair.ichor("node reboot onward-worker --yes --watch", 0, &[])
         .await?;
     let upgrade = "upgrade talos v1.15.1 --cluster onward --role worker --watch";
-    pair.ichor(upgrade, 0, &["and run v1.15.1"]).await?;
+    pair.ichor(upgrade, 0, &["v1.15 is a preview", "and run v1.15.1"])
+        .await?;
 
     let back = "upgrade talos v1.14.3 --cluster onward --role worker --watch";
     pair.ichor(back, 1, &["--downgrade"]).await?;

@@ -12,6 +12,20 @@ pub const METRIC: &str = "apiserver_requested_deprecated_apis{";
 /// What each Kubernetes release removes. The header of the file describes its format.
 const TABLE: &str = include_str!("removed.txt");
 
+/// Warns if `version` of Kubernetes, such as `v1.39.0`, is newer than the table.
+pub fn unchecked_warning(version: &str) -> Option<String> {
+    let release = Minor::of(version)?;
+    let newest = TABLE
+        .lines()
+        .filter_map(|line| Minor::of_release(line.split_once(' ')?.0))
+        .max()?;
+    (release > newest).then(|| {
+        format!(
+            "Ichor does not check for feature gates, flags and admission plugins that were removed after Kubernetes {newest}. Compare your patches with the changelog of {release}"
+        )
+    })
+}
+
 /// Returns the names that `release` removes. `what` is the second column of the table: `plugin`,
 /// `api`, or the name of a component for its flags.
 fn removed_names(release: Minor, what: &str) -> impl Iterator<Item = &'static str> {
@@ -101,6 +115,13 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_release_after_the_table_gets_a_warning() {
+        assert_eq!(unchecked_warning("v1.38.2"), None);
+        let warning = unchecked_warning("v1.39.0").expect("a warning");
+        assert!(warning.contains("after Kubernetes v1.38."), "{warning}");
+    }
+
+    #[test]
     fn a_removed_setting_is_found_in_each_of_its_forms() {
         use Component::{ApiServer, Kubelet};
         for (component, minor, text, want) in [
@@ -168,6 +189,8 @@ mod tests {
             ("AllowServiceLBStatusOnNonLB", 34, false),
             ("AllowServiceLBStatusOnNonLB", 35, true),
             ("DeclarativeValidationTakeover", 37, false),
+            ("NodeSwap", 37, false),
+            ("NodeSwap", 38, true),
             // Patch releases have added it to 1.30, 1.31 and 1.32.
             ("OrderedNamespaceDeletion", 32, false),
             // It was in k8s.io/component-base.

@@ -264,7 +264,7 @@ fn upgrade_lines(upgrade: &Upgrade, change: &Change, cluster: &Forecast) -> Vec<
         "does not start".to_owned()
     } else {
         format!(
-            "does not start by itself: ichor upgrade {}",
+            "does not start by itself without upgradePolicy: automatic; run ichor upgrade {}",
             product.to_lowercase()
         )
     };

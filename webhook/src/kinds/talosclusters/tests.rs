@@ -395,7 +395,7 @@ async fn version_edits_follow_the_rules_of_upgrades() {
     }
     update(as_spec(), &old, &talos("v1.14.0"))
         .await
-        .check_warning("spec.talosVersion is now \"v1.14.0\", but machines run v1.13; to upgrade them, use ichor upgrade talos");
+        .check_warning("spec.talosVersion is now \"v1.14.0\", but machines run v1.13; to upgrade them, use ichor upgrade talos, or set upgradePolicy: automatic");
     update(as_spec(), &old, &talos("v1.13.9"))
         .await
         .check_warning("");

@@ -85,7 +85,7 @@ pub(super) fn not_upgraded(snapshot: &Snapshot) -> Option<String> {
         }
         (edit.target > edit.oldest && !is_automatic).then(|| {
             format!(
-                "{path} is now {version}, but machines run {}; to upgrade them, use {}",
+                "{path} is now {version}, but machines run {}; to upgrade them, use {}, or set upgradePolicy: automatic",
                 edit.oldest,
                 edit.command()
             )

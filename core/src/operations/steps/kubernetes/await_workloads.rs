@@ -101,8 +101,9 @@ fn keep_waiting<F>(task: &Task) -> Progress<F> {
 /// Fails, and goes back to the step `ApplyManifests`, so that a resume applies the manifests again
 /// after the user has corrected them.
 fn fail_and_go_back<F>(task: &Task, problem: &str) -> Progress<F> {
+    // A new leader begins the wait again, so it may have been longer than the limit.
     let text = format!(
-        "{} after the manifests were applied, {problem}. If a patch is the cause, revert or correct it, and wait until the control planes are up \
+        "at least {} after the manifests were applied, {problem}. If a patch is the cause, revert or correct it, and wait until the control planes are up \
          to date. Then resume the operation, which applies the manifests again",
         in_words(time_limit(task))
     );

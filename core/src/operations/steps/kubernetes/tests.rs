@@ -285,6 +285,7 @@ fn changed_workloads_have_five_minutes() {
         (read(1, "ready crashed"), 300, "fails", "DaemonSet.apps kube-system/dns are not ready"),
         (read(1, "recent deleted"), 299, "watches: updated", ""),
         (read(1, "recent deleted"), 300, "done: updated; ", "still replacing"),
+        (read(1, "ready crashed"), 420, "fails", "at least 5 minutes after"),
         (unread(), 299, "watches: updated", ""),
         (unread(), 300, "fails", "cannot be read: no response"),
     ];

@@ -75,7 +75,7 @@ fn upgrades_and_images() {
     check(&[
         ("Talos", nothing, talos, 1, &["5 reboot", "~ Talos: v1.13.5 -> v1.14.0   (starts by itself, in the window Saturday"]),
         ("Kubernetes", nothing, |files| files.spec("prod")["kubernetesVersion"] = json!("v1.36.1"), 1, &["no reboot\n  ~ Kubernetes: v1.35.4 -> v1.36.1   (starts"]),
-        ("no policy", |files| files.spec("prod")["upgradePolicy"] = json!("manual"), talos, 1, &["does not start by itself"]),
+        ("no policy", |files| files.spec("prod")["upgradePolicy"] = json!("manual"), talos, 1, &["does not start by itself without upgradePolicy: automatic; run ichor upgrade talos"]),
         ("a hold", |files| files.spec("cp-2")["upgradeHold"] = json!("old board"), talos, 1, &["4 reboot, 1 is held", "upgradeHold"]),
         ("a downgrade", nothing, |files| files.spec("prod")["talosVersion"] = json!("v1.13.1"), 1, &["change, 5 are held", "never downgrades. Restore the version"]),
         ("no contract", |files| without(files, "versionContract"), talos, 1, &["Berlin)\n    release notes: https://github.com/siderolabs/talos/releases/tag/v1.14.0\n\n", "assumed: prod has the contract v1.13"]),
