@@ -7,7 +7,7 @@ global:
 image:
   # Registry and repository to which the image was pushed.
   repository: ichor
-  # Tag. Defaults to the chart's appVersion (with _ instead of +, which tags cannot contain).
+  # Tag, which may end with @sha256:…. Defaults to the chart's appVersion (with _ instead of +, which tags cannot contain).
   tag: ""
   # Digest such as sha256:…, which takes precedence over the tag.
   digest: ""
@@ -36,7 +36,7 @@ extraEnv: []
 crds:
   # Installs and upgrades the CRDs with the release.
   install: true
-  # Keeps the CRDs, and with them all objects, when the release is uninstalled.
+  # Keeps the CRDs, and with them all objects, when the release is uninstalled, or Argo CD would prune them.
   keep: true
 
 # Creates the cluster roles for users: ichor-viewer, ichor-inspector, ichor-operator, ichor-approver, ichor-admin.

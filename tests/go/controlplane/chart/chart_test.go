@@ -30,6 +30,7 @@ func withoutDifferences(all map[string]object) map[string]object {
 		}
 		if annotations, ok := metadata["annotations"].(map[string]any); ok {
 			delete(annotations, "helm.sh/resource-policy")
+			delete(annotations, "argocd.argoproj.io/sync-options")
 			if len(annotations) == 0 {
 				delete(metadata, "annotations")
 			}
@@ -97,6 +98,9 @@ func TestValues(t *testing.T) {
 	}{
 		{"image.repository=r/ichor,image.tag=v9", `image: "r/ichor:v9"`, ""},
 		{"image.digest=sha256:" + strings.Repeat("0", 64), `image: "ichor@sha256:000`, ""},
+		{"image.tag=v9@sha256:" + strings.Repeat("0", 64), `image: "ichor:v9@sha256:000`, ""},
+		{"image.tag=v9@sha256:" + strings.Repeat("0", 64) + ",image.digest=sha256:" + strings.Repeat("1", 64), `image: "ichor@sha256:111`, "sha256:000"},
+		{"enabled=true", "kind: Deployment", ""},
 		{"image.pullPolicy=Always", `imagePullPolicy: "Always"`, ""},
 		{"imagePullSecrets={a}", "imagePullSecrets:\n        - name: \"a\"", ""},
 		{"imagePullSecrets[0].name=a", "imagePullSecrets:\n        - name: \"a\"", ""},
@@ -108,6 +112,8 @@ func TestValues(t *testing.T) {
 		{"extraEnv[0].name=A,extraEnv[0].valueFrom.secretKeyRef.key=b", "- name: A\n              valueFrom:\n                secretKeyRef:\n", ""},
 		{"crds.install=false", "", "kind: CustomResourceDefinition"},
 		{"crds.keep=false", "kind: CustomResourceDefinition", "helm.sh/resource-policy"},
+		{"crds.keep=false", "kind: CustomResourceDefinition", "Prune=false"},
+		{"crds.keep=true", "argocd.argoproj.io/sync-options: Prune=false,Delete=false", ""},
 		{"roles.create=false", "name: ichor-controller", "ichor-operator\n"},
 		{"certManager.enabled=true,certManager.issuerRef.name=own,certManager.issuerRef.kind=ClusterIssuer",
 			"  issuerRef:\n    kind: ClusterIssuer\n    name: own", "kind: Issuer"},
@@ -159,6 +165,7 @@ func TestValues(t *testing.T) {
 	}
 	for _, wrong := range []string{
 		"replica=3", "replicas=0", "replicas=two", "tracing.endpoint=otel", "image.pullPolicy=Sometimes", "image.digest=sha256:1", "extraArgs={debug}",
+		"enable=true", "enabled=maybe", "image.tag=v9@sha256:1", "image.tag=@sha256:" + strings.Repeat("0", 64),
 		"certManager.issuer=x", "certManager.issuerRef.kind=Issuer", "networkPolicy.egressPorts={0}",
 		"networkPolicy.apiServers={10.5.0.2}", "networkPolicy.apiServers={10.5.0.256/32}", "networkPolicy.apiServers={10.5.0.2/33}", "networkPolicy.apiServers={fd00::/129}",
 		"networkPolicy.apiServers={api.example.com}", "image.repository=r/ichor:v9", "image.repository=ichor@sha256:1", "log.filter=null", "replicas=null",
