@@ -34,6 +34,9 @@ const KEEP_ALIVE: Duration = Duration::from_secs(30);
 /// How long a peer may take to close the connection after GOAWAY and its last answer. This also applies to peers that
 /// have sent no request: HTTP/2 cannot send GOAWAY before the preface of the peer.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
+/// Age after which the peer is asked to open a new connection. Otherwise, the leader's regular check would keep one
+/// connection alive, and never notice that new connections fail [notice-an-unreachable-webhook].
+pub(super) const MAX_AGE: Duration = Duration::from_mins(1);
 
 /// Serves a connection until it ends or is evicted, and counts the outcome.
 pub(super) async fn run(stream: TcpStream, shared: &Shared, activity: &Activity) {
@@ -84,6 +87,7 @@ async fn answer_requests<S>(
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
+    let old_at = Instant::now() + MAX_AGE;
     let router = TowerToHyperService::new(shared.router.clone());
     let service = service_fn(|request: Request<Incoming>| {
         let (open, incomplete) = activity.begin();
@@ -97,10 +101,11 @@ where
         let shutting_down = shared.shutting_down.clone();
         async move {
             let mut answer = answer.await;
-            // HTTP/1.1 cannot close an idle connection gracefully, so the last answer asks the peer to close it.
+            // HTTP/1.1 cannot close an idle connection gracefully, so the last answer asks the peer to close it. Go's
+            // client does not repeat a POST that it has sent on a connection that the server was just closing.
             if let Ok(answer) = &mut answer
                 && !h2
-                && shutting_down.is_cancelled()
+                && (shutting_down.is_cancelled() || Instant::now() >= old_at)
             {
                 let close = HeaderValue::from_static("close");
                 answer.headers_mut().insert(CONNECTION, close);
@@ -112,7 +117,9 @@ where
     let builder = builder(h2);
     let connection = builder.serve_connection(TokioIo::new(stream), service);
     let timer = tokio::time::sleep(shared.options.header_timeout);
-    tokio::pin!(connection, timer);
+    let aged = tokio::time::sleep_until(old_at);
+    tokio::pin!(connection, timer, aged);
+    let mut awaits_age = h2;
     // Why the peer was asked to close the connection.
     let mut closing = None;
     // Permits an evicted connection to answer its requests.
@@ -139,6 +146,13 @@ where
                 "evicted"
             }
             () = shared.draining.cancelled(), if closing.is_none() => "drained",
+            () = aged.as_mut(), if awaits_age => {
+                // Requests that cross the GOAWAY are still served. `CLOSE_TIMEOUT` does not apply, because it could
+                // cut off such a request.
+                awaits_age = false;
+                connection.as_mut().graceful_shutdown();
+                continue;
+            }
             () = timer.as_mut() => {
                 if activity.was_used() {
                     let timeout = closing.map_or(shared.options.idle_timeout, |_| CLOSE_TIMEOUT);

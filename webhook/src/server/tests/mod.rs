@@ -1,5 +1,6 @@
 //! The server with real sockets and rustls as the client.
 
+mod age;
 mod drain;
 mod hostile;
 mod test_server;
