@@ -76,7 +76,7 @@ impl Reach {
 pub struct Outage {
     /// The time of the first failed check.
     pub since: Timestamp,
-    /// The API server's error in the first failed check.
+    /// The API server's error in the latest failed check.
     pub cause: String,
     /// The holder of the Lease that has made the last check.
     pub checked_by: String,
@@ -100,8 +100,8 @@ pub struct Checks {
     leader: String,
     /// The number of checks that have failed since the last one that reached the webhook.
     failures: u32,
-    /// The first check that has failed since the webhook was last reached.
-    first_failure: Option<Outage>,
+    /// The failure since the webhook was last reached, even if it has not lasted yet.
+    failure: Option<Outage>,
 }
 
 impl Checks {
@@ -120,7 +120,7 @@ impl Checks {
             } else {
                 0
             },
-            first_failure: inherited,
+            failure: inherited,
         }
     }
 
@@ -129,12 +129,13 @@ impl Checks {
         match reach {
             Reach::Reached => {
                 self.failures = 0;
-                self.first_failure = None;
+                self.failure = None;
             }
             Reach::Failed(cause) => {
                 self.failures = self.failures.saturating_add(1);
-                self.first_failure.get_or_insert_with(|| Outage {
-                    since: truncate_to_seconds(now),
+                let since = self.failure.as_ref().map(|earlier| earlier.since);
+                self.failure = Some(Outage {
+                    since: since.unwrap_or_else(|| truncate_to_seconds(now)),
                     cause,
                     checked_by: self.leader.clone(),
                 });
@@ -146,7 +147,7 @@ impl Checks {
     /// Returns the outage, once the failure has lasted.
     pub fn outage(&self) -> Option<&Outage> {
         if self.failures >= FAILURES_FOR_OUTAGE {
-            self.first_failure.as_ref()
+            self.failure.as_ref()
         } else {
             None
         }
@@ -155,7 +156,7 @@ impl Checks {
     /// Returns the Lease with the current outage, or `None` if the Lease needs no change.
     pub fn update(&self, lease: &Lease) -> Option<Lease> {
         // A failure that has not lasted yet neither starts nor ends an outage.
-        let is_undecided = self.first_failure.is_some() && self.outage().is_none();
+        let is_undecided = self.failure.is_some() && self.outage().is_none();
         if is_undecided || holder(lease) != Some(self.leader.as_str()) {
             return None;
         }
@@ -186,13 +187,15 @@ mod tests {
         }
     }
 
-    /// Lets a new leader make checks that fail (`F`), reach the webhook (`R`), or decide nothing.
+    /// Lets a new leader make checks that fail (`F`, or `C` with another cause), reach the webhook
+    /// (`R`), or decide nothing.
     fn after(results: &str, leader: &str, lease: &Lease) -> Lease {
         let mut lease = held_by(lease, leader);
         let mut checks = Checks::new(leader, &lease);
         for (second, result) in (0..).zip(results.chars()) {
             let reach = match result {
                 'F' => Reach::Failed("timeout".to_owned()),
+                'C' => Reach::Failed("wrong CA".to_owned()),
                 'R' => Reach::Reached,
                 _ => Reach::NotKnown,
             };
@@ -233,6 +236,17 @@ mod tests {
         }
         assert!(after("R", "b", &noted).annotations().is_empty());
         assert_eq!(since(&held_by(&noted, "an older release")), None);
+    }
+
+    #[test]
+    fn an_outage_keeps_its_start_and_has_the_current_cause() {
+        let same_leader = after("RFFFFFC", "a", &Lease::default());
+        let restarted = after("C", "b", &after("RFFFFF", "a", &Lease::default()));
+        for lease in [same_leader, restarted] {
+            let outage = Outage::of(&lease).expect("an outage");
+            assert_eq!(outage.since, time(1));
+            assert_eq!(outage.cause, "wrong CA");
+        }
     }
 
     #[test]
