@@ -341,7 +341,12 @@ async fn print_table<K: Assessed + Namespaced>(
     }
     let inventory = overview::inventory_for_kind::<K>(client, namespace, selector).await?;
     if format == Format::Table && std::io::stdout().is_terminal() {
-        people::arrange::<K>(&mut table, &inventory, clock::now());
+        people::arrange::<K>(
+            &mut table,
+            &inventory,
+            people::terminal_width(),
+            clock::now(),
+        );
     } else {
         states::arrange::<K>(&mut table, &inventory, format == Format::Wide);
     }

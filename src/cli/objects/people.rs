@@ -9,8 +9,8 @@ use ichor_core::overview::{Inventory, Standing};
 use ichor_crds::{TalosCluster, TalosMachine, TalosOperation};
 use jiff::Timestamp;
 
-/// The width above which a table loses its optional columns.
-const MAX_WIDTH: usize = 100;
+/// The width of a terminal that does not report its size.
+const DEFAULT_WIDTH: usize = 100;
 
 /// The columns of the table for a kind.
 struct Columns {
@@ -56,9 +56,20 @@ const OTHER_COLUMNS: Columns = Columns {
     ],
 };
 
+/// Returns the width of the terminal at standard output.
+pub(super) fn terminal_width() -> usize {
+    terminal_size::terminal_size_of(std::io::stdout())
+        .map_or(DEFAULT_WIDTH, |(width, _)| width.0.into())
+}
+
 /// Rearranges a table from the API server: adds the state of each object in words, replaces the
-/// UUIDs of machines with readable names, and removes columns that do not fit.
-pub(super) fn arrange<K: Assessed>(table: &mut Table, inventory: &Inventory, now: Timestamp) {
+/// UUIDs of machines with readable names, and removes columns that do not fit into `width`.
+pub(super) fn arrange<K: Assessed>(
+    table: &mut Table,
+    inventory: &Inventory,
+    width: usize,
+    now: Timestamp,
+) {
     let columns = if K::KIND == TalosMachine::KIND {
         add_health_and_state(table, |name| inventory.machine_standing(name, now));
         table.set_column("Talos", |name, _| {
@@ -90,7 +101,7 @@ pub(super) fn arrange<K: Assessed>(table: &mut Table, inventory: &Inventory, now
     table.keep_columns(columns.shown);
     table.hide_if_equal("Cluster");
     for column in columns.optional {
-        if table.width() > MAX_WIDTH {
+        if table.width() > width {
             table.remove_column(column);
         }
     }

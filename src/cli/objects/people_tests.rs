@@ -48,7 +48,12 @@ fn list<K: Assessed>(inventory: &Inventory, columns: &str, rows: &[Value]) -> St
     let mut table: Table =
         serde_json::from_value(json!({"columnDefinitions": columns, "rows": rows}))
             .expect("a table");
-    arrange::<K>(&mut table, inventory, NOW.parse().expect("a time"));
+    arrange::<K>(
+        &mut table,
+        inventory,
+        DEFAULT_WIDTH,
+        NOW.parse().expect("a time"),
+    );
     table.lines().join("\n")
 }
 
@@ -122,8 +127,31 @@ fn terminal(machines: [&Value; 3], operation: Option<(&str, Value)>) -> String {
         ),
         operations.unwrap_or_default()
     );
-    assert!(text.lines().all(|line| line.len() <= MAX_WIDTH), "{text}");
+    assert!(
+        text.lines().all(|line| line.len() <= DEFAULT_WIDTH),
+        "{text}"
+    );
     text
+}
+
+#[test]
+fn a_list_has_the_columns_that_fit_the_terminal() {
+    let inventory = Inventory::new(Assessment::new(Level::Working, "Running", ""));
+    let columns = ["Name", "Role", "Address"].map(|name| json!({"name": name}));
+    let row =
+        json!({"cells": ["a".repeat(63), "controlplane", "192.0.2.1"], "object": {"metadata": {}}});
+    for (width, want) in [
+        (200, "NAME ROLE ADDRESS TALOS HEALTH STATE"),
+        (100, "NAME ADDRESS HEALTH STATE"),
+        (80, "NAME HEALTH STATE"),
+    ] {
+        let table = json!({"columnDefinitions": columns, "rows": [row]});
+        let mut table: Table = serde_json::from_value(table).expect("a table");
+        arrange::<TalosMachine>(&mut table, &inventory, width, Timestamp::UNIX_EPOCH);
+        let lines = table.lines();
+        let headings: Vec<_> = lines[0].split_whitespace().collect();
+        assert_eq!(headings.join(" "), want, "{width}");
+    }
 }
 
 #[test]
