@@ -196,6 +196,13 @@ fn hint_for_guessed_subcommand(group: &str, word: &str) -> Option<&'static str> 
         | ("machine" | "node" | "cluster" | "operation", "get" | "describe") => Some(
             "the subcommands are list and show, as in ichor machine list, ichor cluster show and ichor operation list",
         ),
+        ("ichor", "reboot") => Some(
+            "ichor machine reboot NAME reboots one machine, and ichor cluster reboot reboots all",
+        ),
+        ("ichor", "health") => Some("ichor status shows the health of all clusters"),
+        ("ichor", "logs") => Some("ichor machine logs prints a log of a machine"),
+        ("ichor", "patch") => Some("ichor config patch NAME FILE stores a Talos patch"),
+        ("upgrade", "k8s") => Some("the command is ichor upgrade kubernetes"),
         _ => None,
     }
 }
@@ -386,6 +393,11 @@ mod tests {
             ("operation accept a", "operation confirm"),
             ("cluster resume a", "spec.paused"),
             ("upgrade talos lab", "--cluster lab"),
+            ("reboot worker-7", "ichor machine reboot NAME"),
+            ("health", "ichor status"),
+            ("logs kubelet", "ichor machine logs"),
+            ("patch mc", "ichor config patch"),
+            ("upgrade k8s", "ichor upgrade kubernetes"),
             ("get machines", "ichor machine list"),
             ("machine get", "ichor machine list"),
             ("machine reboot -n 10.5.0.7", "ichor machine reboot NAME"),
