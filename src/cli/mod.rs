@@ -40,6 +40,7 @@ mod ui;
 mod upgrade;
 mod version;
 mod warnings;
+mod watch;
 
 use crate::controller;
 use anyhow::Context as _;

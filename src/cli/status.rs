@@ -5,7 +5,8 @@
 use super::connect::KubeArgs;
 use super::outcome::Outcome;
 use super::output::{self, OutputFormat};
-use super::screen::{Label, Screen};
+use super::screen::{Label, Line, Screen};
+use super::watch::{self, Target, WatchArgs};
 use crate::actions::api::find::check_cluster;
 use crate::actions::text::rows::visible;
 use crate::actions::text::{WIDTH, lay_out};
@@ -17,12 +18,17 @@ use ichor_core::overview::{Brief, Inventory, Item, Level, SCHEDULED, briefs};
 use jiff::Timestamp;
 use serde_json::json;
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 /// The long description of the command.
 pub const LONG_ABOUT: &str = "\
 Show what is broken, what needs manual action, what is in progress and what comes next, in all clusters or in one.
 
-Exit codes: 0 nothing needs manual action, 1 something is broken or not known, 2 wrong usage, 3 something needs manual action.";
+With --watch, first follow the machines and operations until nothing has been in progress for 20 seconds. Work that waits for you, for a maintenance \
+window or for a powered-off machine is not in progress. The watch ends early if a change or an operation fails, or if another new fault lasts for \
+90 seconds. It continues while the API server restarts. With --output, only the final status is printed.
+
+Exit codes: 0 nothing needs manual action, 1 something is broken or not known, 2 wrong usage, 3 something needs manual action, 4 --watch has timed out.";
 
 /// Arguments of `ichor status`.
 #[derive(Debug, clap::Args)]
@@ -40,24 +46,64 @@ pub struct StatusArgs {
     )]
     output: Option<Format>,
     #[command(flatten)]
+    follow: WatchArgs,
+    #[command(flatten)]
     kube: KubeArgs,
 }
 
 #[derive(Clone, Copy, Debug, clap::ValueEnum)]
-enum Format {
+pub(super) enum Format {
     Json,
     Yaml,
 }
 
-/// Prints the status. The exit code follows the most urgent item.
+/// Runs the command.
 pub async fn run(args: &StatusArgs) -> anyhow::Result<Outcome> {
     let client = args.kube.client().await?;
-    check_cluster(&client, args.kube.namespace(), args.cluster.as_deref()).await?;
-    let inventory = overview::inventory_for_namespace(&client, args.kube.namespace()).await?;
+    let target = Target {
+        client: &client,
+        namespace: args.kube.namespace(),
+        cluster: args.cluster.as_deref(),
+    };
+    check_cluster(&client, target.namespace, target.cluster).await?;
+    if args.follow.watch {
+        return watch_and_print(&target, args.follow.timeout, args.output).await;
+    }
+    let inventory = overview::inventory_for_namespace(&client, target.namespace).await?;
+    print(&inventory, &target, args.output)
+}
+
+/// Follows the work in progress, and then prints the status.
+pub(super) async fn watch_and_print(
+    target: &Target<'_>,
+    timeout: Duration,
+    format: Option<Format>,
+) -> anyhow::Result<Outcome> {
+    let screen = format.is_none().then(Screen::on_stdout);
+    let watched = watch::follow(target, timeout, screen).await?;
+    let Some(inventory) = &watched.inventory else {
+        let text = "the status is not known, because it could not be read before the timeout";
+        Screen::on_stderr().print(&[Line::step(Label::Warning, text)])?;
+        return Ok(Outcome::Continues);
+    };
+    let outcome = print(inventory, target, format)?;
+    Ok(if watched.has_timed_out {
+        Outcome::Continues
+    } else {
+        outcome
+    })
+}
+
+/// Prints the status. The exit code follows the most urgent item.
+fn print(
+    inventory: &Inventory,
+    target: &Target<'_>,
+    format: Option<Format>,
+) -> anyhow::Result<Outcome> {
     let now = clock::now();
     let mut items = inventory.items(now);
     let mut clusters = inventory.clusters(now);
-    if let Some(wanted) = args.cluster.as_deref() {
+    if let Some(wanted) = target.cluster {
         items.retain(|item| concerns_cluster(item, wanted));
         clusters.retain(|(name, _)| *name == wanted);
     }
@@ -69,12 +115,12 @@ pub async fn run(args: &StatusArgs) -> anyhow::Result<Outcome> {
         .iter()
         .map(|(name, _)| (*name, inventory.agenda.of(name, now)))
         .collect();
-    if let Some(format) = args.output {
+    if let Some(format) = format {
         let clusters: BTreeMap<_, _> = clusters.into_iter().collect();
         let item_with_steps = |item: &Item| {
             let mut entry = json!(item);
             let steps = inventory.steps(item, now).into_iter().map(|step| {
-                let command = step.command(args.kube.namespace());
+                let command = step.command(target.namespace);
                 json!({"text": step.text, "command": command})
             });
             entry["next"] = steps.collect();
@@ -96,14 +142,7 @@ pub async fn run(args: &StatusArgs) -> anyhow::Result<Outcome> {
     } else {
         let colours = Screen::on_stdout().has_colours();
         let names: Vec<_> = upcoming.into_keys().collect();
-        let lines = lines(
-            &inventory,
-            &names,
-            &items,
-            args.kube.namespace(),
-            now,
-            colours,
-        );
+        let lines = lines(inventory, &names, &items, target.namespace, now, colours);
         output::write(&(lines.join("\n") + "\n"))?;
     }
     Ok(match level {

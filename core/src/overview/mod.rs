@@ -19,6 +19,7 @@ mod step;
 #[cfg(test)]
 mod tests;
 mod warnings;
+pub mod watch;
 
 pub use activities::Activities;
 pub use agenda::{Agenda, Appointment};

@@ -19,7 +19,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(5);
 const FAILURES_BEFORE_REPORT: u32 = 2;
 /// Number of consecutive refused reads that are tolerated after an outage. An API server that has
 /// just started does not know its users and roles yet, so it refuses valid requests.
-const REFUSALS_AFTER_OUTAGE: u32 = 24;
+pub const REFUSALS_AFTER_OUTAGE: u32 = 24;
 
 /// An update of an object.
 pub enum Update<K> {

@@ -3,6 +3,7 @@
 use crate::cli::connect::{ConnectArgs, KubeArgs};
 use crate::cli::machine::role;
 use crate::cli::offline::{OFFLINE_GROUP, OfflineArgs};
+use crate::cli::watch::WatchArgs;
 use crate::runtime::names;
 use clap::builder::{PathBufValueParser, TypedValueParser};
 use clap::{Args, Subcommand, ValueEnum};
@@ -67,7 +68,7 @@ Exit codes, as for kubectl diff:
     /// If the TalosConfigPatch exists, its text is replaced. It keeps its target and its priority, unless flags set them. Operators, approvers
     /// and admins can read the text, but viewers cannot. So keep passwords in a Secret, with spec.secretRef.
     #[command(after_long_help = "Examples:
-  ichor config patch time-servers time.yaml
+  ichor config patch time-servers time.yaml --watch
   ichor config patch hugepages hugepages.yaml --cluster prod --role worker
 
   # Write a file for Git instead
@@ -200,8 +201,11 @@ pub struct PatchArgs {
     #[arg(long)]
     pub yes: bool,
     /// Change nothing, and print the TalosConfigPatch. The differences go to standard error.
-    #[arg(long, visible_alias = "dry-run", conflicts_with = "yes")]
+    #[arg(long, visible_alias = "dry-run", conflicts_with_all = ["yes", "watch", "timeout"])]
     pub print: bool,
+    /// Flags to follow the change.
+    #[command(flatten)]
+    pub follow: WatchArgs,
     /// Flags of the connection.
     #[command(flatten)]
     pub kube: KubeArgs,

@@ -5,13 +5,16 @@ use super::args::PatchArgs;
 use super::read_cluster;
 use crate::actions::api::error::bounded;
 use crate::actions::config::{self, ClusterObjects, Wanted};
+use crate::actions::text::ichor_command;
 use crate::cli::answers::Answers;
 use crate::cli::outcome::Outcome;
 use crate::cli::screen::{Label, Line, Screen};
+use crate::cli::status;
+use crate::cli::watch::Target;
 use crate::runtime::{encode, file};
 use anyhow::Context as _;
-use ichor_crds::TalosConfigPatch;
-use kube::{Api, ResourceExt as _};
+use ichor_crds::{TalosCluster, TalosConfigPatch};
+use kube::{Api, Client, ResourceExt as _};
 use serde_saphyr::SerializerOptions;
 
 /// Runs the command.
@@ -82,6 +85,34 @@ pub async fn patch(args: &PatchArgs) -> anyhow::Result<Outcome> {
     };
     let text = format!("talosconfigpatch/{name} {result}");
     screen.print(&[Line::step(Label::Done, text)])?;
+    follow_change(args, &client, &objects.cluster, &mut screen).await
+}
+
+/// Follows the stored patch, or says how to do so.
+async fn follow_change(
+    args: &PatchArgs,
+    client: &Client,
+    cluster: &TalosCluster,
+    screen: &mut Screen,
+) -> anyhow::Result<Outcome> {
+    let name = cluster.name_any();
+    let namespace = args.kube.namespace();
+    if cluster.spec.paused == Some(true) {
+        let text = format!(
+            "cluster {name} is paused, so no machine changes until spec.paused of its TalosCluster is false"
+        );
+        screen.print(&[Line::step(Label::Paused, text)])?;
+    }
+    if args.follow.watch {
+        let target = Target {
+            client,
+            namespace,
+            cluster: Some(&name),
+        };
+        return status::watch_and_print(&target, args.follow.timeout, None).await;
+    }
+    let command = ichor_command(&format!("status --cluster {name} --watch"), namespace);
+    screen.print(&[Line::Plain(format!("To follow the change: {command}"))])?;
     Ok(Outcome::Done)
 }
 

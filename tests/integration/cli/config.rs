@@ -247,6 +247,8 @@ async fn a_plain_patch_is_stored(cluster: &GroundCluster) -> Result<()> {
     )?;
     let printed = run(admin, &[&first[..], &["--print"]].concat(), "").await?;
     check_output(&printed, 0, &[&diff])?;
+    let both = run(admin, &[&first[..], &["--print", "--watch"]].concat(), "").await?;
+    check_output(&both, 2, &["cannot be used with"])?;
     let stored = run(admin, &first, "viewed-vm\n").await?;
     check_output(&stored, 0, &[&diff, "talosconfigpatch/viewed-vm created"])?;
 

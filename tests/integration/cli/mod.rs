@@ -17,7 +17,7 @@ mod machines;
 mod migrate;
 mod operations;
 mod plugins;
-mod running;
+pub mod running;
 mod saved;
 mod status;
 mod stopped;

@@ -10,5 +10,5 @@ pub use digest::{
 };
 pub use read::{
     awaited_command_hint, inventory_for_cluster, inventory_for_kind, inventory_for_machine,
-    inventory_for_namespace, read_installation,
+    inventory_for_namespace, inventory_with_pending, read_installation,
 };

@@ -8,13 +8,14 @@ use crate::actions::api::object::{Namespaced, of_cluster};
 use crate::actions::machine::discovery;
 use crate::runtime::clock;
 use http_body_util::BodyExt as _;
-use ichor_core::Parsed;
 use ichor_core::common::text::listed;
+use ichor_core::overview::watch::Pending;
 use ichor_core::overview::{Installation, Inventory, LEADER_LEASE, Level, briefs, sentences};
 use ichor_core::setup::discovery::Reason;
+use ichor_core::{InPart, Parsed};
 use ichor_crds::{
     Approval, MachineReclaim, NodeAddress, TalosAccessRequest, TalosCluster, TalosConfigPatch,
-    TalosEtcdBackup, TalosMachine, TalosOperation,
+    TalosEtcdBackup, TalosMachine, TalosOperation, TalosStorage,
 };
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Event;
@@ -153,24 +154,68 @@ pub async fn inventory_for_namespace(
     client: &Client,
     namespace: &str,
 ) -> Result<Inventory, ActionError> {
+    read_namespace(client, namespace, &mut Pending::default()).await
+}
+
+/// Returns an inventory with all objects, and the further facts that a watch needs.
+pub async fn inventory_with_pending(
+    client: &Client,
+    namespace: &str,
+) -> Result<(Inventory, Pending), ActionError> {
+    let mut pending = Pending::default();
+    let inventory = read_namespace(client, namespace, &mut pending).await?;
+    let add_storage = |storage: &TalosStorage| {
+        let status = storage.status.as_ref();
+        let observed = status.and_then(|status| status.observed_generation);
+        pending.add_spec(storage, &storage.spec.cluster_ref.name, observed);
+    };
+    match visit_all(client, namespace, &ListParams::default(), add_storage).await {
+        // As with a patch, the work for a storage also shows on its machines.
+        Err(error) if error.is_forbidden() => {}
+        visited => visited?,
+    }
+    Ok((inventory, pending))
+}
+
+async fn read_namespace(
+    client: &Client,
+    namespace: &str,
+    pending: &mut Pending,
+) -> Result<Inventory, ActionError> {
     let mut reader = Reader::new(client, namespace).await;
     let all = &ListParams::default();
-    reader.add::<TalosOperation>(all).await?;
+    reader
+        .add_and_visit(all, |operation| pending.add_operation(operation))
+        .await?;
     let mut clusters = Vec::new();
     reader
         .add_and_visit(all, |cluster: &TalosCluster| {
             clusters.push(cluster.name_any());
+            pending.add_cluster(cluster);
         })
         .await?;
     let mut machine_addresses = HashSet::new();
     reader
         .add_and_visit(all, |machine| {
             machine_addresses.extend(cluster_and_address(machine));
+            pending.add_machine(machine, clock::now());
         })
         .await?;
-    reader.add::<TalosEtcdBackup>(all).await?;
+    reader
+        .add_and_visit(all, |backup: &TalosEtcdBackup| {
+            let status = backup.status.as_ref();
+            let observed = status.and_then(|status| status.observed_generation);
+            pending.add_spec(backup, &backup.spec.cluster_ref.name, observed);
+        })
+        .await?;
     reader.add::<MachineReclaim>(all).await?;
-    reader.add::<TalosConfigPatch>(all).await?;
+    reader
+        .add_and_visit(all, |patch: &TalosConfigPatch| {
+            let status = patch.status.as_ref();
+            let observed = status.and_then(|status| status.observed_generation);
+            pending.add_spec(patch, &patch.spec.cluster_ref.name, observed);
+        })
+        .await?;
     reader.add::<TalosAccessRequest>(all).await?;
     reader.add_orphans(&clusters, &machine_addresses).await?;
     Ok(reader.inventory)
@@ -274,24 +319,38 @@ impl<'a> Reader<'a> {
         selector: &ListParams,
         mut visit: impl FnMut(&K),
     ) -> Result<(), ActionError> {
-        let objects: Api<Parsed<K>> = Api::namespaced(self.client.clone(), self.namespace);
-        let mut page = selector.clone().limit(PAGE_SIZE);
-        loop {
-            let listed = match bounded("reading the objects", objects.list(&page)).await {
-                Err(error) if error.is_forbidden() => {
-                    self.inventory.set_forbidden(K::KIND, true);
-                    return Ok(());
-                }
-                listed => listed?,
-            };
-            for object in &listed.items {
-                visit(object);
-                self.insert(object.object());
+        let visited = visit_all(self.client, self.namespace, selector, |object: &K| {
+            visit(object);
+            self.insert(object);
+        })
+        .await;
+        match visited {
+            Err(error) if error.is_forbidden() => {
+                self.inventory.set_forbidden(K::KIND, true);
+                Ok(())
             }
-            match listed.metadata.continue_.filter(|token| !token.is_empty()) {
-                Some(token) => page = page.continue_token(&token),
-                None => return Ok(()),
-            }
+            visited => visited,
+        }
+    }
+}
+
+/// Lists the objects of a kind page by page, and calls `visit` with each object.
+async fn visit_all<K: InPart + Namespaced>(
+    client: &Client,
+    namespace: &str,
+    selector: &ListParams,
+    mut visit: impl FnMut(&K),
+) -> Result<(), ActionError> {
+    let objects: Api<Parsed<K>> = Api::namespaced(client.clone(), namespace);
+    let mut page = selector.clone().limit(PAGE_SIZE);
+    loop {
+        let listed = bounded("reading the objects", objects.list(&page)).await?;
+        for object in &listed.items {
+            visit(object);
+        }
+        match listed.metadata.continue_.filter(|token| !token.is_empty()) {
+            Some(token) => page = page.continue_token(&token),
+            None => return Ok(()),
         }
     }
 }

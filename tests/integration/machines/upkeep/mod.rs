@@ -5,6 +5,7 @@ mod advice;
 mod conflicts;
 mod contract;
 mod endpoint;
+mod follow;
 mod gate;
 mod gone;
 mod health;

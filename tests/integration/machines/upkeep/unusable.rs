@@ -19,7 +19,7 @@ fn max_pods(value: &str) -> String {
 
 impl NewCluster {
     /// Stores the only patch of the cluster in a Secret.
-    async fn secret_patch(&self, text: &str) -> Result<()> {
+    pub(super) async fn secret_patch(&self, text: &str) -> Result<()> {
         let metadata = json!({"name": self.name, "namespace": NAMESPACE});
         let secret = json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": {"patch": text}});
         let patch = json!({
