@@ -73,7 +73,7 @@ test-all: ## Run both tiers, the audit of the permissions and `make check`, then
 	@scripts/tools linux cargo go cc npm chromium curl zstd shellcheck readelf skopeo
 	@scripts/steps -- test test-more test-rights check acceptance-simulated test-dist limits soak crash
 
-.PHONY: formats lint clippy
+.PHONY: formats lint clippy rustdoc
 formats: ## Check the format of Rust, Go and TypeScript code, which compiles nothing
 	@scripts/tools cargo go npm
 	@cargo fmt --all --check
@@ -89,6 +89,9 @@ lint: ## Check the format and the lints of Rust, Go, TypeScript and shell code, 
 	@$(MAKE) clippy
 clippy:
 	@cargo clippy --quiet $(ALL) --all-targets -- -D warnings
+rustdoc: ## Build the documentation of the crates; warnings are errors
+	@scripts/tools cargo cc
+	@RUSTDOCFLAGS="-D warnings" cargo doc $(ALL) --no-deps --keep-going --quiet
 
 # The steps of the tiers. The replay and the Go tests mostly wait. The Rust tests keep the audit logs of their control planes.
 AUDIT := $(CURDIR)/target/audit
@@ -135,13 +138,12 @@ soak: programs ## Run load and certificate rotations for ICHOR_SOAK_SECONDS (600
 	@$(DIRECT) $(INTEGRATION) rotation::soak -- --ignored --nocapture
 
 .PHONY: check
-check: lint ## Also check import cycles, each crate alone, documentation and dependencies
+check: lint rustdoc ## Also check import cycles, each crate alone, documentation and dependencies
 	@$(INTEGRATION) --quiet no_import_cycles
 	@for crate in crds certs talos machineconfig core webhook api; do cargo check --quiet --locked -p ichor-$$crate; done
 	@# ichor-core must not depend on clients or an async runtime [pure-crates]. This prints forbidden dependencies.
 	@tree=$$(cargo tree --locked -p ichor-core -e normal --prefix none); ! grep -E '^(kube-client|tokio|hyper|tonic)[- ]' <<<"$$tree"
 	@scripts/walk --check
-	@RUSTDOCFLAGS="-D warnings" cargo doc $(ALL) --no-deps --quiet
 	@scripts/need cargo-deny $(CARGO_DENY_VERSION) $(TOOLS)
 	@$(TOOLS)/bin/cargo-deny --locked check bans licenses sources
 

@@ -15,6 +15,10 @@ const NUT_PORT: u16 = 3493;
 #[serde(rename_all = "camelCase")]
 pub struct PowerCut {
     /// Name of the UPS and address of its NUT server, as for upsc: rack@nas.example, rack@10.5.0.9:3493 or rack@[fd00::9].
+    #[allow(
+        rustdoc::broken_intra_doc_links,
+        reason = "the brackets belong to an IPv6 address in the CRD's description"
+    )]
     #[schemars(length(min = 1, max = 324))]
     pub ups: String,
     /// Deadline of the shutdown, such as 3m. It starts when the UPS is on battery, and is low or has less than this time and a minute left.

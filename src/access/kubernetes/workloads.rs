@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
 impl Nodes {
-    /// Reads the workloads that [`Self::mark_if_available`] has labelled for an operation.
+    /// Reads the workloads that `mark_if_available` has labelled for an operation.
     pub async fn rollouts(&self, operation: &str) -> Result<Vec<Rollout>, AccessRefused> {
         let mut rollouts = Vec::new();
         for (kind, resource) in KINDS {
