@@ -58,7 +58,7 @@ endif
 test: ## Run the unit tests, the simulations, and the integration tests that guard a wipe, a key or the main path
 	@scripts/tools linux cargo go cc npm
 	@$(call tier,test-programs -- test-rust)
-	@echo "make test-more adds the other integration tests, crash points, upgrades from releases, conformance, the simulator's replay, the Go tests and the browser."
+	@echo "make test-more adds the other integration tests, crash points, upgrades from two releases, conformance, the simulator's replay, the Go tests and the browser."
 test-more: ## Run the tests that `make test` leaves out, with a sample of the crash points; as root with apt, install Chromium, curl and zstd
 	@scripts/tools linux cargo go cc npm chromium curl zstd
 	@$(call tier,programs -- test-replay+test-go test-more-rust)
@@ -68,10 +68,14 @@ test-rights: ## After both tiers: check that the controller has exactly the perm
 	@scripts/tools linux cargo cc
 	@ICHOR_AUDIT_DIRS=$(AUDIT)/test:$(AUDIT)/test-more $(INTEGRATION) --quiet audit:: -- --ignored
 
+.PHONY: test-releases
+test-releases: programs ## Continue the work and upgrade the charts of the releases between the oldest and the newest, and check the released metrics
+	@$(DIRECT) env -u CONFORMANCE_KUBECONFIG $(INTEGRATION) -- --ignored --test-threads=3 released::stored:: conformance::upgrade::
+
 .PHONY: test-all
-test-all: ## Run both tiers, the audit of the permissions and `make check`, then the acceptance suite, the test of the release, the attacks, the soak test and every crash point
+test-all: ## Run both tiers, the audit of the permissions and `make check`, then the upgrades from the other releases, the acceptance suite, the test of the release, the attacks, the soak test and every crash point
 	@scripts/tools linux cargo go cc npm chromium curl zstd shellcheck readelf skopeo
-	@scripts/steps -- test test-more test-rights check acceptance-simulated test-dist limits soak crash
+	@scripts/steps -- test test-more test-rights check test-releases acceptance-simulated test-dist limits soak crash
 
 .PHONY: formats lint clippy rustdoc
 formats: ## Check the format of Rust, Go and TypeScript code, which compiles nothing

@@ -16,7 +16,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [crash, limits, simulate, soak, test test-more test-rights]
+        target: [crash, limits, simulate, soak, test-releases, test test-more test-rights]
     runs-on: ubuntu-24.04
     timeout-minutes: 360
     env:

@@ -3,51 +3,24 @@
 use super::cluster::{Cluster, report_skipped_test};
 use super::release::{Release, chart, flags_for_machines};
 use super::removal::remaining;
+use crate::released::versions::{Version, test_each_version};
 use crate::released::{data, stored};
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use ichor_ground::controller::NAMESPACE;
 use ichor_ground::{eventually, paths};
 use serde_json::json;
 
-/// [removal-changes-no-machine]
-#[tokio::test(flavor = "multi_thread")]
-async fn an_upgrade_of_the_chart_and_a_removal_change_no_machine() -> Result<()> {
-    Box::pin(upgrade_and_remove("0.8.0", "bbba5e9c")).await
-}
+test_each_version!(no_machine_changes);
 
-#[tokio::test(flavor = "multi_thread")]
-async fn an_upgrade_of_the_seventh_chart_changes_no_machine() -> Result<()> {
-    Box::pin(upgrade_and_discard("0.7.0", "684ca9d4")).await
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn an_upgrade_of_the_sixth_chart_changes_no_machine() -> Result<()> {
-    Box::pin(upgrade_and_discard("0.6.0", "11d519a2")).await
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn an_upgrade_of_the_fifth_chart_changes_no_machine() -> Result<()> {
-    Box::pin(upgrade_and_discard("0.5.0", "cbb338c0")).await
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn an_upgrade_of_the_fourth_chart_changes_no_machine() -> Result<()> {
-    Box::pin(upgrade_and_discard("0.4.0", "542f3c37")).await
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn an_upgrade_of_the_third_chart_changes_no_machine() -> Result<()> {
-    Box::pin(upgrade_and_discard("0.3.0", "d0b98f3f")).await
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn an_upgrade_of_the_second_chart_changes_no_machine() -> Result<()> {
-    Box::pin(upgrade_and_discard("0.2.0", "904dacf5")).await
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn an_upgrade_of_the_first_chart_changes_no_machine() -> Result<()> {
-    Box::pin(upgrade_and_discard("0.1.0", "b93670b1")).await
+/// Upgrades the chart of a version. After the newest one, also removes Ichor
+/// [removal-changes-no-machine].
+async fn no_machine_changes(version: &Version) -> Result<()> {
+    let commit = version.commits.last().context("no commit")?;
+    if version.is_newest() {
+        Box::pin(upgrade_and_remove(version.number, commit)).await
+    } else {
+        Box::pin(upgrade_and_discard(version.number, commit)).await
+    }
 }
 
 /// Upgrades on a control plane of its own, because the shared one would require a removal. That is the same after each upgrade.

@@ -10,7 +10,7 @@
 //! This adds its commands, flags, chart values, metrics and Connect API to `names/`, and writes the objects and snapshots of these cases of
 //! `scenario.yaml` to a new folder in `stored/`. Select `converged`, and the cases that the release stores in a new form or that give a
 //! new metric. Put its packaged chart into `charts/`. Add its new routes to `names/routes.txt` and its new public items to `library/` by
-//! hand. Then raise the version. Never remove a name or edit a recording.
+//! hand, and its row to `versions.rs`. Then raise the version. Never remove a name or edit a recording.
 
 mod api;
 mod finish;
@@ -22,6 +22,7 @@ mod record;
 mod site;
 mod snapshots;
 pub mod stored;
+pub mod versions;
 
 pub use site::talos_client;
 

@@ -2,6 +2,7 @@
 //! name, a colon, and what belongs to it.
 
 use super::data;
+use super::versions::Version;
 use crate::common::{ichor, world};
 use anyhow::{Context as _, Result, ensure};
 use axum::body::Body;
@@ -66,7 +67,7 @@ fn program_chart_and_image_have_one_version_that_no_release_had() -> Result<()> 
     let mut words = base.split_whitespace();
     ensure!(words.any(|word| word == image), "the base lacks {image}");
     ensure!(
-        !read("versions")?.contains_key(&version),
+        Version::find(&version).is_none(),
         "{version} is released: raise the version"
     );
     Ok(())
@@ -102,7 +103,7 @@ pub fn add(file: &str, names: Names) -> Result<()> {
 }
 
 /// Reads a file.
-pub fn read(file: &str) -> Result<Names> {
+fn read(file: &str) -> Result<Names> {
     let text = std::fs::read_to_string(data(&format!("names/{file}.txt")))?;
     let lines = text.lines().map(|line| {
         let (name, parts) = line.split_once(':').with_context(|| line.to_owned())?;
@@ -113,7 +114,7 @@ pub fn read(file: &str) -> Result<Names> {
 }
 
 /// Returns the version that a program prints.
-pub fn version(program: &Path) -> Result<String> {
+fn version(program: &Path) -> Result<String> {
     let said = String::from_utf8(Command::new(program).arg("--version").output()?.stdout)?;
     let version = said.split_whitespace().last().context("no version")?;
     Ok(version.to_owned())

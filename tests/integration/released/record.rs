@@ -91,8 +91,6 @@ async fn record_a_release() -> Result<()> {
         let text = Box::pin(run.recording(&objects)).await?;
         std::fs::write(&run.file, text)?;
     }
-    let version = [(names::version(&program)?, [release].into())];
-    names::add("versions", version.into())?;
     names::add("commands", names::commands(&program)?)?;
     names::add("api", super::api::names(&tree)?)?;
     names::add("values", names::values(&tree)?)?;

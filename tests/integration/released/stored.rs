@@ -4,6 +4,7 @@
 
 use super::offline::{self, Restore};
 use super::site::{Awaited, Header, Site, claims, keys_of, talos_client};
+use super::versions::{VERSIONS, Version, test_each_version};
 use super::{data, longhorn, names, snapshots};
 use crate::common::ichor;
 use anyhow::{Context as _, Result, bail, ensure};
@@ -26,55 +27,70 @@ use kube::{Api, Client};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 /// Only the work of this version makes the controller report every released metric.
 const WITH_ALL_CASES: &str = "0.4.0";
-const LAST_VERSION: &str = "0.8.0";
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn objects_of_the_first_version_open_whole_and_their_work_continues() -> Result<()> {
-    Box::pin(upgrade_from("0.1.0", 8)).await
+/// Opens the objects without machines and without a controller, which is fast enough for all
+/// releases.
+#[tokio::test]
+async fn the_objects_of_every_release_open_whole() -> Result<()> {
+    let (plane, _) = World::without_controller(ichor()).await?;
+    let client = plane.client().await?;
+    for commit in VERSIONS.iter().flat_map(|version| version.commits) {
+        for file in recordings(commit)? {
+            let text = std::fs::read_to_string(&file)?;
+            let (_header, objects) = text.split_once('\n').context("no header")?;
+            for line in with_sample_values(objects)?.lines() {
+                let object: Value = serde_json::from_str(line)?;
+                put(&plane, &object).await?;
+                open(&client, &object).await.with_context(|| {
+                    format!("{}: {} {}", file.display(), object["kind"], name(&object))
+                })?;
+            }
+        }
+    }
+    plane.stop().await
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn objects_of_the_second_version_open_whole_and_their_work_continues() -> Result<()> {
-    Box::pin(upgrade_from("0.2.0", 12)).await
+/// Replaces each placeholder of a recording with a value that its field can hold.
+fn with_sample_values(text: &str) -> Result<String> {
+    let mut pieces = text.split("${");
+    let mut filled = pieces.next().unwrap_or_default().to_owned();
+    for piece in pieces {
+        let (placeholder, rest) = piece.split_once('}').context("an open placeholder")?;
+        filled.push_str(match placeholder.rsplit('.').next() {
+            Some("address") => "127.0.0.1",
+            // This is valid both as Base64 and as a hexadecimal number.
+            _ => "abcd",
+        });
+        filled.push_str(rest);
+    }
+    Ok(filled)
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn objects_of_the_third_version_open_whole_and_their_work_continues() -> Result<()> {
-    Box::pin(upgrade_from("0.3.0", 15)).await
+/// Returns the files with the clusters that a released commit has stored.
+fn recordings(commit: &str) -> Result<Vec<PathBuf>> {
+    let mut files = Vec::new();
+    for entry in std::fs::read_dir(data(&format!("stored/{commit}")))? {
+        let path = entry?.path();
+        if path
+            .extension()
+            .is_some_and(|extension| extension == "jsonl")
+        {
+            files.push(path);
+        }
+    }
+    ensure!(!files.is_empty(), "{commit} has no recording");
+    Ok(files)
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn objects_of_the_fourth_version_open_whole_and_their_work_continues() -> Result<()> {
-    Box::pin(upgrade_from("0.4.0", 17)).await
-}
+test_each_version!(work_continues);
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn objects_of_the_fifth_version_open_whole_and_their_work_continues() -> Result<()> {
-    Box::pin(upgrade_from("0.5.0", 2)).await
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn objects_of_the_sixth_version_open_whole_and_their_work_continues() -> Result<()> {
-    Box::pin(upgrade_from("0.6.0", 1)).await
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn objects_of_the_seventh_version_open_whole_and_their_work_continues() -> Result<()> {
-    Box::pin(upgrade_from("0.7.0", 1)).await
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn objects_of_the_eighth_version_open_whole_and_their_work_continues() -> Result<()> {
-    Box::pin(upgrade_from(LAST_VERSION, 1)).await
-}
-
-/// Continues the work of all releases with this version, whose machines have got at least this many calls.
-async fn upgrade_from(version: &str, calls: usize) -> Result<()> {
+/// Continues the work of all releases with this version.
+async fn work_continues(version: &Version) -> Result<()> {
     let (plane, options) = World::exclusive(ichor()).await?;
     let claims = claims(&plane);
     let options = options
@@ -83,20 +99,16 @@ async fn upgrade_from(version: &str, calls: usize) -> Result<()> {
         .with("--operation-silence", "1s")
         .with("--backup-claims-dir", &claims.display().to_string());
     let mut clusters = Vec::new();
-    for release in &names::read("versions")?[version] {
-        let folder = data(&format!("stored/{release}"));
-        snapshots::copy_claim(&folder, &claims)?;
-        for file in std::fs::read_dir(folder)? {
-            let path = file?.path();
-            if path.extension().is_some_and(|it| it == "jsonl") {
-                let cluster = Box::pin(Cluster::restore(&plane, &path)).await;
-                clusters.push(cluster.with_context(|| path.display().to_string())?);
-            }
+    for commit in version.commits {
+        snapshots::copy_claim(&data(&format!("stored/{commit}")), &claims)?;
+        for path in recordings(commit)? {
+            let cluster = Box::pin(Cluster::restore(&plane, &path)).await;
+            clusters.push(cluster.with_context(|| path.display().to_string())?);
         }
     }
     let machines = clusters.iter().flat_map(|it| it.header.machines.values());
     let sent = machines.filter(|machine| machine.is_sent).count();
-    ensure!(sent >= calls, "only {sent} calls are recorded");
+    ensure!(sent >= version.sent_calls, "only {sent} calls are recorded");
 
     let controller = Controller::start(&plane, &options).await?;
     let finished = clusters.iter().map(async |cluster| {
@@ -108,7 +120,7 @@ async fn upgrade_from(version: &str, calls: usize) -> Result<()> {
     for cluster in &clusters {
         cluster.check_calls()?;
     }
-    if version != WITH_ALL_CASES {
+    if version.number != WITH_ALL_CASES {
         return Ok(());
     }
     // Connections to the webhook are counted when they end.
@@ -118,16 +130,6 @@ async fn upgrade_from(version: &str, calls: usize) -> Result<()> {
         names::check("metrics", &names::metrics(&metrics)).map(Some)
     })
     .await
-}
-
-#[test]
-fn the_last_version_has_a_test() -> Result<()> {
-    let versions = names::read("versions")?;
-    ensure_eq!(
-        versions.keys().last().map(String::as_str),
-        Some(LAST_VERSION)
-    );
-    Ok(())
 }
 
 /// A cluster as a release left it.
@@ -172,7 +174,7 @@ impl Cluster {
             let mut object: Value = serde_json::from_str(line)?;
             move_times(&mut object, age);
             put(plane, &object).await?;
-            let opened = cluster.open(&object).await;
+            let opened = open(&cluster.client, &object).await;
             opened.with_context(|| format!("{} {}", object["kind"], name(&object)))?;
             cluster.objects.push(object);
         }
@@ -232,39 +234,39 @@ impl Cluster {
     /// Checks that each object is still the stored one.
     pub async fn check_objects(&self) -> Result<()> {
         for object in &self.objects {
-            self.open(object)
+            open(&self.client, object)
                 .await
                 .with_context(|| name(object).to_owned())?;
         }
         Ok(())
     }
+}
 
-    /// Checks that the current CRD prunes nothing, and that the current type loses nothing.
-    async fn open(&self, stored: &Value) -> Result<()> {
-        let served = json!(api(&self.client, stored)?.get(name(stored)).await?);
-        contains(&served, stored, "").context("the API server pruned a field")?;
-        let kind = stored["kind"].as_str().unwrap_or_default();
-        let round_trip = match kind {
-            "Lease" => round_trip::<Lease>,
-            "MachineReclaim" => round_trip::<crds::MachineReclaim>,
-            "Secret" => round_trip::<Secret>,
-            "TalosAccessRequest" => round_trip::<crds::TalosAccessRequest>,
-            "TalosCluster" => round_trip::<crds::TalosCluster>,
-            "TalosConfigPatch" => round_trip::<crds::TalosConfigPatch>,
-            "TalosEtcdBackup" => round_trip::<crds::TalosEtcdBackup>,
-            "TalosMachine" => round_trip::<crds::TalosMachine>,
-            "TalosOperation" => round_trip::<crds::TalosOperation>,
-            "TalosStorage" => round_trip::<crds::TalosStorage>,
-            _ => bail!("the kind is unknown"),
-        };
-        contains(&round_trip(stored)?, stored, "").context("the type lost a field")?;
-        if name(stored) == "ichor-webhook-tls" {
-            let secret: Secret = serde_json::from_value(served)?;
-            let files = secret.data.into_iter().flatten();
-            ServingSecret::from_data(&files.map(|(key, bytes)| (key, bytes.0)).collect())?;
-        }
-        Ok(())
+/// Checks that the current CRD prunes nothing, and that the current type loses nothing.
+async fn open(client: &Client, stored: &Value) -> Result<()> {
+    let served = json!(api(client, stored)?.get(name(stored)).await?);
+    contains(&served, stored, "").context("the API server pruned a field")?;
+    let kind = stored["kind"].as_str().unwrap_or_default();
+    let round_trip = match kind {
+        "Lease" => round_trip::<Lease>,
+        "MachineReclaim" => round_trip::<crds::MachineReclaim>,
+        "Secret" => round_trip::<Secret>,
+        "TalosAccessRequest" => round_trip::<crds::TalosAccessRequest>,
+        "TalosCluster" => round_trip::<crds::TalosCluster>,
+        "TalosConfigPatch" => round_trip::<crds::TalosConfigPatch>,
+        "TalosEtcdBackup" => round_trip::<crds::TalosEtcdBackup>,
+        "TalosMachine" => round_trip::<crds::TalosMachine>,
+        "TalosOperation" => round_trip::<crds::TalosOperation>,
+        "TalosStorage" => round_trip::<crds::TalosStorage>,
+        _ => bail!("the kind is unknown"),
+    };
+    contains(&round_trip(stored)?, stored, "").context("the type lost a field")?;
+    if name(stored) == "ichor-webhook-tls" {
+        let secret: Secret = serde_json::from_value(served)?;
+        let files = secret.data.into_iter().flatten();
+        ServingSecret::from_data(&files.map(|(key, bytes)| (key, bytes.0)).collect())?;
     }
+    Ok(())
 }
 
 /// Returns access to the objects of the same kind as `object`.
