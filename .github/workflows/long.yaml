@@ -27,4 +27,9 @@ jobs:
     - uses: ./.github/actions/prepare
       with:
         key: ${{ matrix.target }}
+    - name: Select seeds that no earlier week has run
+      if: matrix.target == 'simulate'
+      run: |
+        week=$(($(date +%s) / (7 * 24 * 3600)))
+        echo "ICHOR_SEEDS=$((week * 10000))..$(((week + 1) * 10000))" | tee --append "$GITHUB_ENV"
     - run: make --keep-going ${{ matrix.target }}
