@@ -42,6 +42,9 @@ test("after a failed change, the first button of each page leads to the revert",
   expect(await causes(dialog(page))).toBe(1);
   await press(page, "Close the dialog");
   await follow(note, "Show the error");
+  const lastError = section(page, "Last error of k8s.KubeletSpecController");
+  await expect(lastError).toContainText('"maxPod"');
+  await expect(lastError).not.toContainText("controller failed");
   await expect(page.getByRole("group", { name: "Lines" })).toContainText("maxPod");
   await expect(page.getByLabel("Search")).toHaveValue("k8s.KubeletSpecController");
   await expect(page.getByText(/\d of \d+ lines/)).toBeVisible();

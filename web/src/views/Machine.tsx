@@ -93,7 +93,7 @@ export function MachinePage({ name, tab: requestedTab }: { name: string; tab?: s
           {currentTab === "services" && <Services name={name} vitals={vitals} />}
           {currentTab === "logs" && (
             <Suspense fallback={<Loading />}>
-              <Logs name={name} causeSearch={causeSearchOf(details)} />
+              <Logs name={name} causeSearch={causeSearchOf(details)} failedControllers={details.machine?.failedControllers ?? []} />
             </Suspense>
           )}
           {currentTab === "configuration" && machine && <Configuration machine={machine} />}
@@ -108,11 +108,8 @@ export function MachinePage({ name, tab: requestedTab }: { name: string; tab?: s
  * Returns the search term that finds a machine's fault in the log of the Talos controllers. The
  * term is the controller's name if exactly one controller has failed.
  */
-function causeSearchOf({ conditions }: GetObjectResponse): string {
-  // The message of FailedChecks is a list for programs (see core/src/last_change/codec.rs). Every
-  // entry except "nameServers" names a Talos controller.
-  const failedChecks = conditions.find(({ type }) => type === "FailedChecks")?.message.split(", ") ?? [];
-  const [controller, ...otherControllers] = failedChecks.filter((check) => check !== "nameServers");
+function causeSearchOf({ conditions, machine }: GetObjectResponse): string {
+  const [controller, ...otherControllers] = machine?.failedControllers ?? [];
   if (controller && otherControllers.length === 0) return controller;
   const hasControllerWarning = conditions.some(({ type }) => type === "ControllerWarning");
   return controller || hasControllerWarning ? "controller failed" : "";

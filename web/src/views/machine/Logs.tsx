@@ -9,6 +9,7 @@ import { useSearchParams } from "wouter";
 import { api } from "../../api/client";
 import { useStream } from "../../api/stream";
 import { formatCount } from "../../text";
+import { LastErrors } from "./LastErrors";
 import { Interrupted } from "./vitals";
 
 /** How many earlier lines to request when a log opens. This is the most that the server allows. */
@@ -28,11 +29,17 @@ function rowsOf(line: string, columns: number): number {
   return Math.max(1, Math.ceil((line.length + wideCharacters) / columns));
 }
 
+interface LogsProps {
+  name: string;
+  causeSearch: string;
+  failedControllers: string[];
+}
+
 /**
  * Shows the log that the URL parameter `log` names. If the URL also has the parameter `cause`, the
- * search field starts with `causeSearch`.
+ * search field starts with `causeSearch`, and the last errors of the controllers come first.
  */
-export default function Logs({ name, causeSearch }: { name: string; causeSearch: string }): JSX.Element {
+export default function Logs({ name, causeSearch, failedControllers }: LogsProps): JSX.Element {
   const [query, setQuery] = useSearchParams();
   const log = query.get("log") ?? "kernel";
   const [logs, setLogs] = useState(["kernel"]);
@@ -71,6 +78,7 @@ export default function Logs({ name, causeSearch }: { name: string; causeSearch:
   };
   return (
     <>
+      {query.has("cause") && causeSearch && <LastErrors lines={found} controllers={failedControllers} />}
       <Group gap="sm">
         <NativeSelect
           aria-label="Log"
