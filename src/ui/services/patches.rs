@@ -13,9 +13,11 @@ use crate::ui::state::Ui;
 use connectrpc::{ConnectError, RequestContext, Response, ServiceRequest, ServiceResult};
 use ichor_api as api;
 use ichor_core::common::text::listed;
+use ichor_core::machines::patches::reach::reached_by_new_patch;
+use ichor_core::overview;
 use ichor_crds::Acceptance;
-use ichor_crds::TalosConfigPatch;
 use ichor_crds::text::escape_lines;
+use ichor_crds::{TalosConfigPatch, TalosMachine};
 use kube::{Api, Client, ResourceExt as _};
 
 impl api::PatchService for Ui {
@@ -69,8 +71,15 @@ impl api::PatchService for Ui {
         patch.metadata.namespace = Some(self.namespace.clone());
         config::test_patch(client, &patch).await.map_err(failed)?;
         let may_skip_name = preview_gaps.is_empty();
-        let mut dialog =
-            preview_dialog(objects, patch.clone(), "store the patch", may_skip_name).await?;
+        let machines = objects.machines.clone();
+        let mut dialog = preview_dialog(
+            objects,
+            machines,
+            patch.clone(),
+            "store the patch",
+            may_skip_name,
+        )
+        .await?;
         dialog.show_manifest(&patch);
         dialog.review.warnings.extend(preview_gaps);
         dialog
@@ -184,19 +193,35 @@ pub async fn deletion_dialog(
     // A patch without a cluster applies to no machine, so its preview equals that of a deletion.
     let mut detached = stored.clone();
     detached.spec.cluster_ref.name.clear();
+    // A deletion is the revert only of a patch that has never worked. A machine that waits may
+    // still run an earlier version of any other patch.
+    let machines =
+        if let Some(overview::Dialog::DeletePatch(name)) = overview::revert(stored).dialog {
+            reached_by_new_patch(&name, &objects.machines)
+        } else {
+            objects.machines.clone()
+        };
     let may_skip_name = false;
-    let mut dialog = preview_dialog(objects, detached, "delete the patch", may_skip_name).await?;
+    let mut dialog = preview_dialog(
+        objects,
+        machines,
+        detached,
+        "delete the patch",
+        may_skip_name,
+    )
+    .await?;
     // A broken patch must not block the deletion of another patch.
     dialog.review.refusal.clear();
     dialog.review.warnings.extend(preview_gaps);
     Ok(dialog)
 }
 
-/// Builds a dialog that shows how the configurations change if `patch` replaces the stored patch.
+/// Builds a dialog that shows how `machines` change if `patch` replaces the stored patch.
 /// The user must type the name of the patch, unless `may_skip_name` is set and the change is
 /// harmless.
 async fn preview_dialog(
     objects: ClusterObjects,
+    machines: Vec<TalosMachine>,
     patch: TalosConfigPatch,
     action: &str,
     may_skip_name: bool,
@@ -204,10 +229,9 @@ async fn preview_dialog(
     let question = Question::name(&patch.name_any(), action);
     let spec = patch.spec.clone();
     // The preview renders each machine twice, which is too slow for an async worker thread.
-    let previews =
-        tokio::task::spawn_blocking(move || objects.preview(&objects.machines, &[patch]))
-            .await
-            .map_err(failed)?;
+    let previews = tokio::task::spawn_blocking(move || objects.preview(&machines, &[patch]))
+        .await
+        .map_err(failed)?;
     let diff: String = previews.iter().map(ToString::to_string).collect();
     let mut dialog = Dialog::new(&(spec, &diff));
     if previews.is_empty() {

@@ -2,6 +2,7 @@
 
 pub mod checked;
 pub mod hostnames;
+pub mod reach;
 #[cfg(test)]
 mod tests;
 
