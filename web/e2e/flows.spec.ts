@@ -5,9 +5,10 @@ const operations = () => JSON.parse(kubectl("get talosoperations -o json")).item
 test("a failed upgrade is resumed behind a confirmation", async ({ alice: page }) => {
   await machine("worker-1", "fail-next-boot");
   await expect(section(page, "etcd")).toContainText("prod-cp-1Leader");
-  await expect(page.getByText(/^Talos v1.\S+ fits this cluster/)).toBeVisible();
+  await expect(page.getByText(/^Talos v1\.14\.\d+ fits this cluster/)).toBeVisible();
   await inspect(page, "cluster");
   await press(page, "Upgrade");
+  await expect(page.getByLabel("Version")).toContainText("v1.15.0 (preview)");
   await page.getByLabel("Version").selectOption("v1.14.3");
   await inspect(page, "versions");
   await page.getByLabel("Version").selectOption("Type another one");

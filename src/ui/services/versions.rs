@@ -11,6 +11,7 @@ use crate::ui::error::failed;
 use crate::ui::state::Ui;
 use connectrpc::{ConnectError, RequestContext, Response, ServiceRequest, ServiceResult};
 use ichor_api as api;
+use ichor_core::cluster::skew::is_talos_preview;
 
 impl api::VersionService for Ui {
     async fn list_talos_versions(
@@ -32,6 +33,11 @@ impl api::VersionService for Ui {
         .await
         .map_err(failed)?;
         Response::ok(api::ListTalosVersionsResponse {
+            preview_versions: versions
+                .iter()
+                .filter(|version| is_talos_preview(version))
+                .cloned()
+                .collect(),
             versions,
             ..Default::default()
         })

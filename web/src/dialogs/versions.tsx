@@ -19,6 +19,8 @@ interface TalosReleases {
    * The releases to which the cluster can be upgraded, newest first. Absent until they are read.
    */
   versions?: string[];
+  /** Those of `versions` for which Ichor's support is a preview. */
+  previews: string[];
   error?: string;
 }
 
@@ -30,7 +32,7 @@ export function useTalosReleases(cluster: string): TalosReleases {
   const running = [...new Set(members.map((machine) => machine.talosVersion))].filter(Boolean).sort();
   const key = [cluster, ...running].join();
   const { response, error } = useResponse(key, (signal) => api.versions.listTalosVersions({ cluster }, { signal }));
-  return { running, versions: response?.versions, error };
+  return { running, versions: response?.versions, previews: response?.previewVersions ?? [], error };
 }
 
 interface TalosVersionProps {
@@ -44,7 +46,7 @@ interface TalosVersionProps {
  * the Image Factory does not respond.
  */
 export function TalosVersion({ cluster, value, choose }: TalosVersionProps): JSX.Element {
-  const { running, versions, error } = useTalosReleases(cluster.name);
+  const { running, versions, previews, error } = useTalosReleases(cluster.name);
   const [isTyped, setTyped] = useState(false);
   if (isTyped || error)
     return (
@@ -60,7 +62,8 @@ export function TalosVersion({ cluster, value, choose }: TalosVersionProps): JSX
   const commonVersion = running.length === 1 ? running[0] : undefined;
   const labelOf = (version: string): string => {
     if (version === commonVersion) return `${version} (runs now: installs changed extensions)`;
-    return version === cluster.talosVersion ? `${version} (in the spec)` : version;
+    const notes = [version === cluster.talosVersion && "in the spec", previews.includes(version) && "preview"].filter(Boolean);
+    return notes.length > 0 ? `${version} (${notes.join(", ")})` : version;
   };
   const candidates = [...(versions ?? []), cluster.talosVersion, commonVersion ?? "", value].filter(Boolean);
   const options = [...new Set(candidates)].map((version) => ({ value: version, label: labelOf(version) }));

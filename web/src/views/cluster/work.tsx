@@ -24,18 +24,19 @@ const FORBIDDEN_NOTE = "It is not known, because you may not read all objects.";
  * `kubernetes` is the next minor release that all machines can run, such as `v1.37`.
  */
 export function UpgradeOffers({ cluster, kubernetes }: { cluster: Cluster; kubernetes?: string }): ReactNode {
-  const { running, versions, error } = useTalosReleases(cluster.name);
+  const { running, versions = [], previews, error } = useTalosReleases(cluster.name);
   const { operations } = useLive();
   const isUpgrading = operations.some(
     (operation) => operation.cluster === cluster.name && isOpen(operation) && operation.kind.endsWith("Upgrade"),
   );
   const currentVersions = [cluster.talosVersion, ...running];
-  const newerTalos = versions?.find((version) => currentVersions.every((current) => isNewer(version, current)));
+  const newerVersions = versions.filter((version) => currentVersions.every((current) => isNewer(version, current)));
+  const newerTalos = newerVersions.find((version) => !previews.includes(version)) ?? newerVersions[0];
   const hasNewerKubernetes = kubernetes && isNewer(`${kubernetes}.0`, cluster.kubernetesVersion);
   if (isUpgrading || !(newerTalos || hasNewerKubernetes || error)) return null;
 
   const offer = (title: string, kind: string, version: string): JSX.Element => (
-    <Row tone="inactive" title={`${title} fits this cluster`}>
+    <Row tone="inactive" title={previews.includes(version) ? `Ichor's support for ${title} is a preview` : `${title} fits this cluster`}>
       <Action {...upgradeAction(cluster, { kind, version })} label="Plan" name={`Plan the upgrade to ${title}`} size="xs" />
     </Row>
   );
