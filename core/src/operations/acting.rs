@@ -1,6 +1,7 @@
 //! Tells the reconciler of a machine which operations and reclaims affect that machine.
 
 use super::conflicts::{awaits_endpoint, holds_configurations, is_over, may_act_on};
+use super::entry_flag;
 use super::kinds::{Kind, NodeAction, Request};
 use super::reboot_policy::is_policy_reboot;
 use crate::machines::Actor;
@@ -96,7 +97,7 @@ pub fn expects_return<'a>(
 
 /// Whether a completed power-off has ended the last known boot of a machine [off-on-purpose].
 ///
-/// Power-offs by Ichor 0.5.0 or older do not set `warned` in the operation's `status.machines`, and
+/// Power-offs by Ichor 0.5.0 or older do not set the flag in the operation's `status.machines`, and
 /// are ignored. Otherwise, upgrading Ichor would start a rollout that has been waiting for the
 /// machine.
 pub fn has_powered_off<'a>(
@@ -114,7 +115,7 @@ pub fn has_powered_off<'a>(
     boot.is_some()
         && entries.any(|entry| {
             entry.phase == MachineOperationPhase::Stopped
-                && entry.warned == Some(true)
+                && entry_flag::may_rollouts_skip(entry)
                 && entry.boot_id.as_deref() == boot
                 && entry.name == machine.name_any()
         })

@@ -16,6 +16,7 @@ mod endpoint;
 #[cfg(test)]
 mod endpoint_tests;
 mod entry;
+mod entry_flag;
 mod gone;
 #[cfg(test)]
 mod guard_tests;

@@ -1,6 +1,7 @@
 //! Builds the status of a TalosOperation.
 
 use super::consent::Consent;
+use super::entry_flag;
 use super::kinds::{Kind, Request, all_steps};
 use super::{Halt, Report, Settings, Wait, manual_action};
 use crate::Next;
@@ -235,7 +236,7 @@ impl Draft {
                 MachineOperationPhase::Pending => {
                     machine.boot_id = None;
                     if gives_up && machine.message.is_some() {
-                        machine.warned = Some(true);
+                        entry_flag::let_shutdown_skip(machine);
                     }
                     pull::restart_steps(machine);
                     continue;

@@ -189,7 +189,7 @@ pub struct MachineOperationStatus {
     /// Completion time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub completed_at: Option<Time>,
-    /// Whether the step has paused the operation with a warning, which a resume accepts. For a power-off: whether rollouts may skip the machine.
+    /// Whether a step has failed with a warning, which a resume accepts: replicas that a wipe has not moved, removed APIs, missing kernel arguments, Pods that have not restarted, or a machine that a shutdown cannot ask. For a power-off: whether rollouts may skip the machine. For the reboot policy: whether the machine has waited for etcd, and comes last.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub warned: Option<bool>,
     /// In a rollout: whether the step failed. The operation pauses when the other machines of the batch are done.

@@ -7,6 +7,7 @@ use super::{due_reboot, is_rolling, staged_change};
 use crate::common::time::elapsed;
 use crate::last_change::{ChangeState, Release, reboot_record};
 use crate::machines::change::gate;
+use crate::operations::entry_flag;
 use crate::operations::kinds::{MACHINES_MAX, canary, one_at_a_time};
 use crate::operations::steps::{StagedConfiguration, Step, window};
 use crate::operations::{CONSENT, OperationFacts, worker_first};
@@ -255,12 +256,12 @@ fn replan(
     {
         to_reboot.sort_by_key(|machine| machine.metadata.name != worker.metadata.name);
     }
-    // A control plane that has waited for etcd moves to the end. `warned` remembers this, so that
+    // A control plane that has waited for etcd moves to the end. Its entry remembers this, so that
     // the control plane stays there while the workers wait for something else.
     let old_entry = |machine: &TalosMachine| planned.get(&machine.name_any());
     let has_waited = |machine: &TalosMachine| {
         old_entry(machine).is_some_and(|entry| {
-            entry.warned == Some(true) || is_needed_by_etcd(entry, machine, facts)
+            entry_flag::has_waited_for_etcd(entry) || is_needed_by_etcd(entry, machine, facts)
         })
     };
     to_reboot.sort_by_key(|machine| has_waited(machine));
@@ -278,11 +279,14 @@ fn replan(
         .max()
         .unwrap_or_default();
     let numbered = to_reboot.into_iter().zip(last_batch + 1..);
-    entries.extend(numbered.map(|(machine, batch)| MachineOperationStatus {
-        message: old_entry(machine).and_then(|entry| entry.message.clone()),
-        warned: has_waited(machine).then_some(true),
-        ..pending_entry(machine, Some(batch))
-    }));
+    for (machine, batch) in numbered {
+        let mut entry = pending_entry(machine, Some(batch));
+        entry.message = old_entry(machine).and_then(|old| old.message.clone());
+        if has_waited(machine) {
+            entry_flag::note_wait_for_etcd(&mut entry);
+        }
+        entries.push(entry);
+    }
 }
 
 fn pending_entry(machine: &TalosMachine, batch: Option<i32>) -> MachineOperationStatus {

@@ -3,6 +3,7 @@
 use super::stage::{entry, is_own, stops_in_last_stage};
 use crate::Recorded;
 use crate::common::text::{LINE_MAX, listed, shorten};
+use crate::operations::entry_flag;
 use crate::operations::record::recorded;
 use crate::operations::status::Draft;
 use crate::operations::steps::record;
@@ -171,7 +172,7 @@ fn answer<F>(
     };
     entry.boot_id = boot;
     entry.message = message;
-    entry.warned = None;
+    entry_flag::end_shutdown_skip(entry);
     Ok(fresh)
 }
 
@@ -188,7 +189,7 @@ fn last_boot(
     // A person has resumed the operation although the machine could not be asked.
     let is_given_up = before
         .filter(is_pending)
-        .is_some_and(|entry| entry.warned == Some(true));
+        .is_some_and(entry_flag::may_shutdown_skip);
     let asked = before.filter(|it| !is_pending(it));
     match failure.cause {
         Cause::Unreachable if !is_given_up => Ok(asked.and_then(|it| it.boot_id.clone())),
@@ -214,7 +215,7 @@ fn unread(
                 entry.hostname = machine.hostname().map(str::to_owned);
                 entry.phase = MachineOperationPhase::Pending;
                 entry.message = Some(shorten(why, LINE_MAX));
-                entry.warned = Some(true);
+                entry_flag::let_shutdown_skip(entry);
             }
             Halt::Fail(format!(
                 "{why}. If you resume the operation, it continues without the machines that still cannot be asked, which keep running"

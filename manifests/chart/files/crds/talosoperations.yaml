@@ -976,7 +976,7 @@ spec:
                           type: boolean
                       type: object
                     warned:
-                      description: "Whether the step has paused the operation with a warning, which a resume accepts. For a power-off: whether rollouts may skip the machine."
+                      description: "Whether a step has failed with a warning, which a resume accepts: replicas that a wipe has not moved, removed APIs, missing kernel arguments, Pods that have not restarted, or a machine that a shutdown cannot ask. For a power-off: whether rollouts may skip the machine. For the reboot policy: whether the machine has waited for etcd, and comes last."
                       type: boolean
                     wasHealthy:
                       description: >-

@@ -7,6 +7,7 @@ use crate::MachineExt as _;
 use crate::cluster::etcd::Etcd;
 use crate::common::text::listed;
 use crate::common::version::Minor;
+use crate::operations::entry_flag;
 use crate::operations::steps::action::Decision;
 use crate::operations::steps::declaration::{Declaration, Purpose};
 use crate::operations::steps::error::{ReadResult, StepError};
@@ -80,7 +81,7 @@ impl PlainStep for CheckApis {
         // The step fails only once, and a resume accepts the warning. An API server reports the use
         // of a deprecated API until it restarts, so a second check could not tell whether the user
         // has updated the client.
-        if removed.is_empty() || task.entry.warned == Some(true) {
+        if removed.is_empty() || entry_flag::has_reported_removed_apis(&task.entry) {
             return Ok(task.finished(None).into());
         }
         let why = format!(
@@ -89,7 +90,7 @@ impl PlainStep for CheckApis {
             listed(&removed)
         );
         let mut progress = task.in_progress(State::Halted(Halt::Fail(why)));
-        progress.entry.warned = Some(true);
+        entry_flag::note_removed_apis(&mut progress.entry);
         Ok(progress.into())
     }
 }

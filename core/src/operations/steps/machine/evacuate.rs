@@ -10,6 +10,7 @@ use crate::cluster::volumes::objects::LonghornNode;
 use crate::cluster::volumes::{Fate, Impact, Wipe};
 use crate::common::text::listed;
 use crate::common::time::in_words;
+use crate::operations::entry_flag;
 use crate::operations::steps::action::{Action, Decision};
 use crate::operations::steps::declaration::{Declaration, Purpose};
 use crate::operations::steps::error::{ReadResult, StepError};
@@ -137,7 +138,7 @@ impl PlainStep for Evacuate {
 fn disk_fate(task: &Task) -> Fate {
     // The step has failed because the replicas could not be moved, and the user has resumed the
     // operation. The wipe now goes ahead without moving them.
-    if task.entry.warned == Some(true) {
+    if entry_flag::abandons_replicas(&task.entry) {
         Fate::Abrupt
     } else if task.steps.contains(&Step::DeleteMachine) {
         Fate::Removed
@@ -161,7 +162,7 @@ fn await_evacuation<F>(task: &Task, impact: Option<&Impact>, is_schedulable: boo
         Some(impact) if !impact.moved.is_empty() => {
             format!("Longhorn moves the replicas of {}", listed(&impact.moved))
         }
-        None if is_request_recorded && task.entry.warned.is_none() => {
+        None if is_request_recorded && !entry_flag::abandons_replicas(&task.entry) => {
             "Kubernetes does not say where the replicas are".to_owned()
         }
         Some(_) | None => {
@@ -187,7 +188,7 @@ fn await_evacuation<F>(task: &Task, impact: Option<&Impact>, is_schedulable: boo
             progress.entry.started_at = Some(Time(task.now));
         }
     } else if task.waited >= task.limits.overdue {
-        progress.entry.warned = Some(true);
+        entry_flag::abandon_replicas(&mut progress.entry);
         progress.state = State::Halted(Halt::Fail(format!(
             "no replica was rebuilt for {}: {text}. Make room in Longhorn, and start another operation. A resume goes on without moving them",
             in_words(task.limits.overdue)

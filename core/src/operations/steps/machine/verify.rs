@@ -2,6 +2,7 @@
 
 use super::upgrade::Software;
 use crate::config::image::{EMPTY_SCHEMATIC, Installer, Upgrade};
+use crate::operations::entry_flag;
 use crate::operations::steps::Step;
 use crate::operations::steps::action::{Action, Change, Decision};
 use crate::operations::steps::declaration::{Declaration, Lock, Purpose};
@@ -71,8 +72,8 @@ fn fail_for_missing_arguments<F>(task: &Task, missing: &str, uncordon: &Change) 
         Upgrade::GRUB_ARGUMENTS_ADVICE
     );
     let mut progress = fail_and_start_over(task, why);
-    let has_warned_before = progress.entry.warned.is_some();
-    progress.entry.warned = Some(true);
+    let has_warned_before = entry_flag::has_lacked_kernel_arguments(&progress.entry);
+    entry_flag::note_missing_kernel_arguments(&mut progress.entry);
     // If a second installation has not helped, stop expecting the arguments. Otherwise, every
     // resume would install the image again.
     if has_warned_before {

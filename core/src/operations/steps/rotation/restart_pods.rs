@@ -6,6 +6,7 @@
 use super::started_at;
 use crate::common::text::listed;
 use crate::common::time::in_words;
+use crate::operations::entry_flag;
 use crate::operations::steps::action::{Action, Decision};
 use crate::operations::steps::declaration::{Declaration, Purpose};
 use crate::operations::steps::error::{ReadResult, StepError};
@@ -103,7 +104,7 @@ fn restart_workloads<F: Proof>(
 ) -> Action<F> {
     let mut workloads = network.workloads;
     let mut unfinished = None;
-    let is_resumed_after_failure = task.entry.warned.is_some();
+    let is_resumed_after_failure = entry_flag::skips_wait_for_pods(&task.entry);
     if !is_resumed_after_failure {
         if !network.outdated_namespaces.is_empty() {
             let namespaces = listed(&network.outdated_namespaces);
@@ -135,7 +136,7 @@ fn restart_workloads<F: Proof>(
 
 /// Reports `why` the step waits, and fails after `limits.overdue`.
 ///
-/// The failure sets `warned`, so that a resume skips the wait. The user needs that way out, because
+/// The failure is recorded, so that a resume skips the wait. The user needs that way out, because
 /// a Node without a TalosMachine can keep a DaemonSet from ever finishing.
 fn wait_or_fail<F>(task: &Task, why: &str) -> Progress<F> {
     if task.waited < task.limits.overdue {
@@ -145,6 +146,6 @@ fn wait_or_fail<F>(task: &Task, why: &str) -> Progress<F> {
         "after {}, {why}. Repair that, or resume the operation: it then restarts the Pods again, and waits for none",
         in_words(task.limits.overdue)
     )));
-    progress.entry.warned = Some(true);
+    entry_flag::skip_wait_for_pods(&mut progress.entry);
     progress
 }
