@@ -481,17 +481,20 @@ pub fn patch(patch: &TalosConfigPatch) -> api::Patch {
     let status = patch.status.clone().unwrap_or_default();
     let target = spec.target.clone().unwrap_or_default();
     let role = target.role.map(|role| format!("role {}", role_name(role)));
-    let labels = target.selector.map(|_| "by label".to_owned());
-    let target: Vec<_> = role
+    let labels = target.selector.as_ref().map(|_| "by label".to_owned());
+    let parts: Vec<_> = role
         .into_iter()
         .chain(labels)
-        .chain(target.machines)
+        .chain(target.machines.iter().cloned())
         .collect();
     api::Patch {
         name: patch.name_any(),
         state: state(&assess_patch(patch)).into(),
         cluster: spec.cluster_ref.name.clone(),
-        target: visible(&ichor_core::common::text::listed(&target)),
+        target: visible(&ichor_core::common::text::listed(&parts)),
+        target_role: target.role.map(role_name).unwrap_or_default().to_owned(),
+        target_has_selector: target.selector.is_some(),
+        target_machines: target.machines.iter().map(|name| visible(name)).collect(),
         priority: spec.priority,
         machines: status.machines.unwrap_or_default(),
         applied_machines: status.applied_machines.unwrap_or_default(),

@@ -65,6 +65,7 @@ test("after a failed change, the first button of each page leads to the revert",
 
   await press(note, "Revert patch typo");
   await expect(page.getByLabel("Differences")).toContainText("maxPod");
+  await expect(page.getByLabel("Differences").locator(".tone.good")).toHaveText("(none)");
   const differences = await page.getByLabel("Differences").innerText();
   expect(differences.match(/^\S[^:]*/gm)).toEqual([worker]);
   await page.getByLabel("Type typo").fill("typo");

@@ -146,10 +146,15 @@ export function isNewer(version: string, baseline: string): boolean {
   return Boolean(version) && sortKey(version).localeCompare(sortKey(baseline), "en", { numeric: true }) > 0;
 }
 
+const TARGET_PARTS_SHOWN = 8;
+
 /** Describes the machines that a patch targets, with host names in place of UUIDs where known. */
 export function targetOf(patch: Patch, machines: Machine[]): string {
   const hostnameOf = (uuid: string): string => machines.find((machine) => machine.name === uuid)?.hostname || uuid;
-  return patch.target.replace(/[0-9a-f-]{36}/g, hostnameOf) || "all machines";
+  const parts = patch.targetRole ? [`role ${patch.targetRole}`] : [];
+  if (patch.targetHasSelector) parts.push("by label");
+  parts.push(...patch.targetMachines.map(hostnameOf));
+  return formatList(parts, TARGET_PARTS_SHOWN) || "all machines";
 }
 
 export function formatRole(role: string): string {

@@ -4,6 +4,7 @@
 use super::error::ConfigError;
 use super::overrides::overrides;
 use super::patch::replace_patches;
+use crate::actions::text::diff::DiffLine;
 use ichor_core::common::version::too_old;
 use ichor_core::config::assessment;
 use ichor_core::config::configuration::{ConfigurationError, Objects};
@@ -331,26 +332,35 @@ impl Preview {
         let is_immediate = |found: &Vec<Difference>| effect(found) == Effect::Immediate;
         self.warnings.is_empty() && self.result.as_ref().is_ok_and(is_immediate)
     }
+
+    /// Returns a heading with the machines and the effect, the differences, and the warnings.
+    pub fn lines(&self) -> Vec<DiffLine> {
+        let machines = self.machines.join(", ");
+        let differences = match &self.result {
+            Ok(differences) => differences,
+            Err(error) => return vec![DiffLine::Text(format!("{machines}: error: {error}"))],
+        };
+        let summary = match effect(differences) {
+            _ if differences.is_empty() => "no difference",
+            Effect::Immediate => "no reboot required",
+            Effect::Reboot => "requires a reboot",
+            Effect::Installation => "requires a reset and a new installation",
+        };
+        let mut lines = vec![DiffLine::Text(format!("{machines}: {summary}"))];
+        for difference in differences {
+            lines.push(DiffLine::of(difference, "  "));
+        }
+        for warning in &self.warnings {
+            lines.push(DiffLine::Text(format!("  warning: {warning}")));
+        }
+        lines
+    }
 }
 
 impl fmt::Display for Preview {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: ", self.machines.join(", "))?;
-        let differences = match &self.result {
-            Ok(differences) => differences,
-            Err(error) => return writeln!(f, "error: {error}"),
-        };
-        f.write_str(match effect(differences) {
-            _ if differences.is_empty() => "no difference\n",
-            Effect::Immediate => "no reboot required\n",
-            Effect::Reboot => "requires a reboot\n",
-            Effect::Installation => "requires a reset and a new installation\n",
-        })?;
-        differences
+        self.lines()
             .iter()
-            .try_for_each(|it| writeln!(f, "  {it}"))?;
-        self.warnings
-            .iter()
-            .try_for_each(|it| writeln!(f, "  warning: {it}"))
+            .try_for_each(|line| writeln!(f, "{line}"))
     }
 }

@@ -8,6 +8,7 @@ use crate::actions::api::object::{merge, siblings};
 use crate::actions::operation::{
     VOLUMES_TIMEOUT, as_administrator, ask_endpoint, read_with_timeout,
 };
+use crate::actions::text::diff::DiffLine;
 use ichor_core::Parsed;
 use ichor_core::cluster::volumes::{Fate, Impact, Wipe};
 use ichor_core::common::text::listed;
@@ -153,10 +154,10 @@ pub fn untested_talos(text: &str) -> Result<Acceptance, String> {
 }
 
 /// Describes a change. Hidden characters are not escaped.
-pub fn describe(change: &RiskyChange) -> String {
+pub fn describe(change: &RiskyChange) -> DiffLine {
     let setting = change.setting.as_str();
     let value = &change.value;
-    match setting {
+    let text = match setting {
         Acceptance::REMOVE_ADDRESS => format!("{setting}: the address {value} is removed"),
         Acceptance::SHARED_ADDRESS => format!("{setting}: several machines get {value}"),
         Acceptance::CLOSED_PORT => format!(
@@ -192,11 +193,9 @@ pub fn describe(change: &RiskyChange) -> String {
         Acceptance::OTHER_SETTINGS => {
             format!("{setting}: {value}; to see them: ichor config diff MACHINE")
         }
-        _ => {
-            let current = change.current.as_deref().unwrap_or("(none)");
-            format!("{setting}: {current} -> {value}")
-        }
-    }
+        _ => return DiffLine::change(setting.to_owned(), change.current.as_deref(), Some(value)),
+    };
+    DiffLine::Text(text)
 }
 
 /// Reads a cluster, and the changes that wait for acceptance on its machines.

@@ -1,5 +1,6 @@
 //! Formats texts for people. Long lines are wrapped, but commands are not, and hidden characters are escaped.
 
+pub mod diff;
 pub mod rows;
 
 use ichor_core::common::requester::Requester;

@@ -103,7 +103,7 @@ fn describe_changes(cluster: &str, pending: &Pending) -> Vec<Line> {
     for (change, machines) in &pending.changes {
         let machines = visible(&listed(machines));
         lines.push(String::new());
-        lines.push(format!("  {}", visible(&describe(change))));
+        lines.push(format!("  {}", visible(&describe(change).to_string())));
         lines.extend(rows::paragraph("  on", &machines).lines());
     }
     if !pending.dropped.is_empty() {

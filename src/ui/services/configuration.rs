@@ -1,13 +1,15 @@
 //! Shows a machine's configuration, and how it differs from the rendered one. It needs the same
 //! permissions as `ichor config diff`, and hides the same values.
 
+use super::diff;
 use crate::actions::config::{self, Access, ConfigError};
+use crate::actions::text::diff::DiffLine;
 use crate::actions::text::rows::visible;
 use crate::runtime::clock;
 use ichor_api::GetConfigurationResponse;
 use ichor_core::config::configuration::Objects;
 use ichor_crds::TalosMachine;
-use ichor_crds::text::escape_lines;
+use ichor_crds::text::{escape, escape_lines};
 use ichor_machineconfig::DIFFERENCES_MAX;
 use ichor_talos::Dialer;
 use kube::{Client, ResourceExt};
@@ -60,6 +62,10 @@ async fn compare(
         differences: differences
             .iter()
             .map(|difference| visible(&difference.to_string()))
+            .collect(),
+        diff_lines: differences
+            .iter()
+            .map(|difference| diff::line(&DiffLine::of(difference, ""), escape))
             .collect(),
         warnings: warnings.map(|warning| visible(&warning)).collect(),
         yaml: escape_lines(&config::redacted(&rendered, objects, Some(&current))?).into_owned(),

@@ -57,6 +57,7 @@ pub fn cluster(
 fn appointment(appointment: Appointment) -> api::Appointment {
     api::Appointment {
         subject: visible(&appointment.subject),
+        when_text: visible(appointment.when_in_words()),
         operation: appointment.operation.unwrap_or_default(),
         time: appointment
             .not_before

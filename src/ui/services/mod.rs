@@ -11,6 +11,7 @@ mod backups;
 mod configuration;
 mod described;
 mod details;
+mod diff;
 mod fields;
 mod inspection;
 mod machines;

@@ -1,10 +1,11 @@
 //! Stores patches, and accepts risky changes.
 
-use super::fields;
+use super::{diff, fields};
 use crate::actions::api::error::bounded;
 use crate::actions::api::gitops;
 use crate::actions::config::{self, ClusterObjects, Wanted};
 use crate::actions::operation::acceptance;
+use crate::actions::text::diff::DiffLine;
 use crate::actions::text::rows::visible;
 use crate::actions::view::plan::Question;
 use crate::ui::dialog::{Dialog, digest};
@@ -16,7 +17,7 @@ use ichor_core::common::text::listed;
 use ichor_core::machines::patches::reach::reached_by_new_patch;
 use ichor_core::overview;
 use ichor_crds::Acceptance;
-use ichor_crds::text::escape_lines;
+use ichor_crds::text::{escape, escape_lines};
 use ichor_crds::{TalosConfigPatch, TalosMachine};
 use kube::{Api, Client, ResourceExt as _};
 
@@ -139,18 +140,17 @@ impl api::PatchService for Ui {
         let changes = pending.changes.iter().map(|(change, machines)| {
             [
                 acceptance::describe(change),
-                format!("  on {}", listed(machines)),
+                DiffLine::Text(format!("  on {}", listed(machines))),
             ]
         });
         let dropped = pending
             .dropped
             .iter()
-            .map(|entry| format!("no longer accepted: {entry}"));
-        dialog.review.diff = changes
-            .flatten()
-            .chain(dropped)
-            .map(|line| visible(&line) + "\n")
-            .collect();
+            .map(|entry| DiffLine::Text(format!("no longer accepted: {entry}")));
+        for line in changes.flatten().chain(dropped) {
+            dialog.review.diff += &(visible(&line.to_string()) + "\n");
+            dialog.review.diff_lines.push(diff::line(&line, escape));
+        }
         let mut accepted = cluster.clone();
         accepted.spec.accept = pending.accept.iter().cloned().collect();
         dialog.show_manifest(&accepted);
@@ -241,6 +241,11 @@ async fn preview_dialog(
         "Some machines would get no configuration.".clone_into(&mut dialog.review.refusal);
     }
     dialog.review.diff = escape_lines(&diff).into_owned();
+    dialog.review.diff_lines = previews
+        .iter()
+        .flat_map(config::Preview::lines)
+        .map(|line| diff::line(&line, escape_lines))
+        .collect();
     if !(may_skip_name && previews.iter().all(config::Preview::is_harmless)) {
         dialog.ask_name(question);
     }

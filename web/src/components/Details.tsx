@@ -2,7 +2,7 @@
 
 import { Button, Code, CopyButton, Group, Stack, Table, Text } from "@mantine/core";
 import { Fragment, type JSX, type ReactNode } from "react";
-import type { Condition, Fact, GetObjectResponse } from "../api/client";
+import type { Condition, DiffLine, Fact, GetObjectResponse } from "../api/client";
 import { useNow } from "../api/hooks";
 import { useLive } from "../api/live";
 import { asSentence, formatDuration, humanize, withoutRepetition } from "../text";
@@ -33,33 +33,25 @@ export function Preformatted({ label, text }: { label: string; text: string }): 
   );
 }
 
-/** Shows a diff, and colours the old and the new value in lines of the form `path: old -> new`. */
-export function Diff({ text }: { text: string }): JSX.Element {
-  const lines = text.split(/(?<=\n)/);
+/** Shows a diff, and colours the old and the new values. */
+export function Diff({ lines }: { lines: DiffLine[] }): JSX.Element {
   return (
     <pre className="text" tabIndex={0} role="group" aria-label="Differences">
-      {lines.map((line, index) => (
-        <DiffLine key={index} line={line} />
+      {lines.map(({ text, change }, index) => (
+        <Fragment key={index}>
+          {text}
+          {change && (
+            <>
+              {": "}
+              <span className="tone failed">{change.oldValue}</span>
+              {" -> "}
+              <span className="tone good">{change.newValue}</span>
+            </>
+          )}
+          {"\n"}
+        </Fragment>
       ))}
     </pre>
-  );
-}
-
-const DIFF_COLON = ": ";
-const DIFF_ARROW = " -> ";
-
-function DiffLine({ line }: { line: string }): ReactNode {
-  const colonStart = line.indexOf(DIFF_COLON);
-  const oldValueStart = colonStart + DIFF_COLON.length;
-  const arrowStart = line.indexOf(DIFF_ARROW);
-  if (colonStart < 0 || arrowStart < oldValueStart) return line;
-  return (
-    <>
-      {line.slice(0, oldValueStart)}
-      <span className="tone failed">{line.slice(oldValueStart, arrowStart)}</span>
-      {DIFF_ARROW}
-      <span className="tone good">{line.slice(arrowStart + DIFF_ARROW.length)}</span>
-    </>
   );
 }
 

@@ -4,7 +4,7 @@ import { Button, Checkbox, Group, Stack, Text } from "@mantine/core";
 import { useState, type JSX, type ReactNode } from "react";
 import type { Plan, PlannedMachine, Review } from "../api/client";
 import { asSentence, formatCount, humanize } from "../text";
-import { CopyTextButton, Diff, Facts, List, Yaml, type Column } from "./Details";
+import { CopyTextButton, Diff, Facts, List, Preformatted, Yaml, type Column } from "./Details";
 import { Note, type BadgeContent } from "./Page";
 
 /** The number of plan rows that are shown before the user asks for more. */
@@ -62,7 +62,8 @@ export function Reviewed({ review, intro, showsYaml, confirmed, confirm }: Props
         </Note>
       ))}
       {plan && <PlanTable plan={plan} />}
-      {review.diff && <Diff text={review.diff} />}
+      {review.diffLines.length > 0 && <Diff lines={review.diffLines} />}
+      {review.diffLines.length === 0 && review.diff && <Preformatted label="Differences" text={review.diff} />}
       {owner && (
         <Group>
           <CopyTextButton text={review.diff} label="Copy the changed fields" />

@@ -92,11 +92,9 @@ function isQueued(operation: Operation): boolean {
 }
 
 /** Says when an appointment is due, or what it waits for if it has no time. */
-function describeTiming({ time, when }: Appointment, operation: Operation | undefined, now: number): string {
-  if (time) return `${when}, in ${formatDuration(Date.parse(time) - now)}`;
-  // The API keeps the value "needs a person" stable for programs. Users read "needs manual action",
-  // as in the CLI.
-  return asSentence(operation?.state?.message || when.replace("a person", "manual action"));
+function describeTiming({ time, whenText }: Appointment, operation: Operation | undefined, now: number): string {
+  if (time) return `${whenText}, in ${formatDuration(Date.parse(time) - now)}`;
+  return asSentence(operation?.state?.message || whenText);
 }
 
 /** Lists a cluster's most recent finished operations. */

@@ -75,8 +75,8 @@ export function Configuration({ machine }: { machine: Machine }): JSX.Element {
 
 /** Shows how the declared configuration differs from the running one, or why that is not known. */
 function PendingDifference({ configuration }: { configuration: GetConfigurationResponse }): JSX.Element {
-  const { refusal, differences } = configuration;
+  const { refusal, diffLines } = configuration;
   if (refusal) return <Note tone="inactive">{refusal}</Note>;
-  if (differences.length > 0) return <Diff text={differences.join("\n")} />;
+  if (diffLines.length > 0) return <Diff lines={diffLines} />;
   return <Note tone="good">The machine runs the declared configuration.</Note>;
 }
