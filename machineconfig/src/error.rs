@@ -229,6 +229,45 @@ pub enum Error {
     },
 }
 
+impl Error {
+    /// Returns the line that the message names, from 1. A caller can change it if the text is a
+    /// part of a larger file.
+    pub fn line_mut(&mut self) -> Option<&mut usize> {
+        match self {
+            Self::NotYaml { line }
+            | Self::ControlCharacter { line }
+            | Self::TooManyNodes { line, .. }
+            | Self::TooDeep { line }
+            | Self::KeyNotText { line }
+            | Self::KeyTwice { line }
+            | Self::KeyWithoutValue { line }
+            | Self::NoBreakSpace { line }
+            | Self::Tag { line }
+            | Self::NotADocument { line }
+            | Self::NoKind { line }
+            | Self::NoApiVersion { line }
+            | Self::UnknownKind { line, .. }
+            | Self::UnknownField { line, .. }
+            | Self::WrongType { line, .. }
+            | Self::EscapedDelete { line }
+            | Self::BadDelete { line, .. } => (*line > 0).then_some(line),
+            Self::TooLarge { .. }
+            | Self::EmptyConfig
+            | Self::EmptyPatch
+            | Self::DocumentTwice { .. }
+            | Self::Conflict { .. }
+            | Self::JsonPatchOnDocuments { .. }
+            | Self::BadOperation { .. }
+            | Self::Operation { .. }
+            | Self::BundleEntry { .. }
+            | Self::ClusterDescription
+            | Self::TooManyDeletes
+            | Self::NothingToDelete { .. }
+            | Self::Unmergeable { .. } => None,
+        }
+    }
+}
+
 fn at(line: usize) -> String {
     if line == 0 {
         String::new()

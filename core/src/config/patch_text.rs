@@ -145,10 +145,22 @@ pub(crate) fn with_file_sources<'a>(
 
 /// Describes the first list item of a patch that has no value.
 pub fn empty_item_warning(spec: &TalosConfigPatchSpec) -> Option<String> {
-    let line = Typos::empty_item(&spec.patch)?;
-    Some(format!(
+    Typos::empty_item(&spec.patch).map(describe_empty_item)
+}
+
+/// Describes a list item without a value in this line.
+pub fn describe_empty_item(line: usize) -> String {
+    format!(
         "has an empty list item in line {line}, as after the substitution of a variable that is not set; give it a value, or remove the line"
-    ))
+    )
+}
+
+/// Shortens an error, which may repeat a name as long as the patch.
+pub fn shorten_error(error: &str) -> String {
+    match error.char_indices().nth(400) {
+        Some((end, _)) => format!("{}…", error.get(..end).unwrap_or_default()),
+        None => error.to_owned(),
+    }
 }
 
 /// Returns the texts that no message may contain: the values of patches that come from Secrets, and

@@ -9,6 +9,7 @@ mod files;
 mod kustomization;
 mod load;
 mod machines;
+mod patch_lines;
 mod paths;
 mod refused;
 mod report;

@@ -1,6 +1,7 @@
 //! Collects the findings of a validation, each with its file and line.
 
 use super::document::{Document, RENDER_FIRST};
+use super::patch_lines::{self, Located};
 use serde_json::Value;
 use std::collections::BTreeSet;
 
@@ -140,11 +141,14 @@ impl Report {
         object.has_errors |= severity == Severity::Error;
         let document = &object.document;
         let in_patch = if path == "spec.patch" {
-            locate_in_patch(document, text)
+            patch_lines::locate(document, text)
         } else {
             None
         };
-        let (line, text) = in_patch.unwrap_or_else(|| (document.line(path), text.to_owned()));
+        let Located { line, text } = in_patch.unwrap_or_else(|| Located {
+            line: document.line(path),
+            text: text.to_owned(),
+        });
         let text = if severity == Severity::Error && document.has_template(path) {
             format!("{text}. {RENDER_FIRST}")
         } else {
@@ -166,25 +170,4 @@ impl Report {
             parts.collect::<Vec<_>>().join(": "),
         );
     }
-}
-
-/// Finds the line of the file that a message about a patch refers to, either by "line N" or by the
-/// path of a setting. Returns the line and the message, in which N is replaced with that line.
-fn locate_in_patch(document: &Document, text: &str) -> Option<(usize, String)> {
-    let numbered = text.split_once("line ").and_then(|(start, rest)| {
-        let (number, end) = rest.split_at(
-            rest.find(|character: char| !character.is_ascii_digit())
-                .unwrap_or(rest.len()),
-        );
-        let line = document.file_line_of_patch_line(number.parse().ok()?)?;
-        Some((line, format!("{start}line {line}{end}")))
-    });
-    numbered.or_else(|| {
-        let line = text
-            .split_whitespace()
-            .map(|word| word.trim_matches([':', ',', ';', '"']))
-            .filter(|word| word.contains('.'))
-            .find_map(|field| document.file_line_of_patch_field(field))?;
-        Some((line, text.to_owned()))
-    })
 }

@@ -9,7 +9,7 @@ use crate::review::field::FieldError;
 use crate::rules::target::{Overlap, Target};
 use ichor_core::common::warning::{Warning, WarningKind};
 use ichor_core::config::patch_text::{
-    allowed, concealed, contract_of, for_role, is_unread, other_contract, parse,
+    allowed, concealed, contract_of, for_role, is_unread, other_contract, parse, shorten_error,
 };
 use ichor_crds::text::bounded_bytes;
 use ichor_crds::{MachineRole, TalosClusterSpec, TalosConfigPatch, TalosConfigPatchSpec};
@@ -390,12 +390,12 @@ fn messages(defects: &[Defect]) -> Vec<String> {
     let mut protected: Vec<(&str, Vec<String>)> = Vec::new();
     for defect in defects {
         match defect {
-            Defect::Unreadable(error) | Defect::Rejected(error) => messages.push(short(error)),
+            Defect::Unreadable(error) | Defect::Rejected(error) => messages.push(shorten_error(error)),
             Defect::NoSample(contract) => messages.push(format!(
                 "cannot be tested, because contract {contract} is not supported; set spec.versionContract of the cluster to a contract from v1.9 to v1.14"
             )),
             Defect::DoesNotApply(role, error) => {
-                messages.push(format!("does not apply to a {role} of {}", short(error)));
+                messages.push(format!("does not apply to a {role} of {}", shorten_error(error)));
             }
             Defect::Protected(role, Forbidden { field, remedy }) => match (remedy, protected.last_mut()) {
                 (Some(remedy), _) => {
@@ -416,12 +416,4 @@ fn messages(defects: &[Defect]) -> Vec<String> {
         )
     }));
     messages
-}
-
-/// Shortens an error, which may repeat a name as long as the patch.
-fn short(error: &str) -> String {
-    match error.char_indices().nth(400) {
-        Some((end, _)) => format!("{}…", error.get(..end).unwrap_or_default()),
-        None => error.to_owned(),
-    }
 }
