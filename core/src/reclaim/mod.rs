@@ -22,7 +22,7 @@ mod watching;
 pub use approved::candidates;
 pub use facts::{ApprovedMachine, CompetingReclaim, Facts, ReadyNode, competitors};
 pub use next::{Snapshot, is_old, known_since};
-pub use node::{NodeObservation, NodeStep, name_of};
+pub use node::{NodeObservation, NodeStep, WIPED, name_of};
 pub use notices::{deletion, notices};
 pub use plan::{
     Cleanup, Findings, FollowUp, Followed, NodeOutcome, Plan, Reading, Report, Visit, after_reset,

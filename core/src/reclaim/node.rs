@@ -119,6 +119,9 @@ fn leave(words: &str) -> NodeStep {
     NodeStep::Leave(words.to_owned())
 }
 
+/// The start of the stored result of every request whose machine was wiped.
+pub const WIPED: &str = "wiped and in maintenance mode";
+
 /// Returns the result of a request whose machine was wiped: what happened to its Node, and what the user still has to do.
 pub fn result(request: &MachineReclaim, node: &str) -> String {
     let status = request.status.as_ref();
@@ -130,7 +133,7 @@ pub fn result(request: &MachineReclaim, node: &str) -> String {
     let member = status
         .and_then(|status| Some((status.reset.as_ref()?, status.inspection.as_ref()?)))
         .and_then(|(reset, seen)| member_left(reset.graceful, seen));
-    let mut line = format!("wiped and in maintenance mode{elsewhere}; {node}");
+    let mut line = format!("{WIPED}{elsewhere}; {node}");
     if let Some(member) = member {
         line.push_str("; ");
         line.push_str(&member);

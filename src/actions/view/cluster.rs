@@ -162,9 +162,13 @@ fn versions(running: &[String], wanted: &str) -> String {
 
 /// Does the same without spaces, for a table: `v1.13.5,v1.13.9(spec:v1.13.9)`
 pub fn versions_cell(running: &[String], wanted: &str) -> String {
-    versions(running, wanted)
-        .replace(" and ", ",")
-        .replace(' ', "")
+    let cell = match running {
+        [] => format!("{wanted}(spec)"),
+        [one] if one == wanted => one.clone(),
+        _ => format!("{}(spec:{wanted})", running.join(",")),
+    };
+    // A machine can report any text as its version.
+    cell.replace(' ', "")
 }
 
 /// The machines of a cluster by role and approval.

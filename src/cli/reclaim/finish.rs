@@ -11,6 +11,7 @@ use crate::cli::errors;
 use crate::cli::interrupt::Interrupts;
 use crate::cli::outcome::Outcome;
 use crate::cli::screen::{Label, Line, Screen, WIDE};
+use ichor_core::reclaim::WIPED;
 use ichor_core::talos::disks::BEFORE_GIVING_AWAY;
 use ichor_crds::text::escape;
 use ichor_crds::{LocalReference, MachineReclaim, NodeAddress};
@@ -24,9 +25,9 @@ pub async fn register(
     interrupts: &mut Interrupts,
 ) -> anyhow::Result<Outcome> {
     let result = request.status.as_ref().and_then(|it| it.result.as_deref());
-    let result = escape(result.unwrap_or("wiped and in maintenance mode"));
+    let result = escape(result.unwrap_or(WIPED));
     // The previous line already has this information.
-    let rest = result.strip_prefix("wiped and in maintenance mode; ");
+    let rest = result.strip_prefix(&format!("{WIPED}; "));
     let result = rest.unwrap_or(&result);
     let Some(LocalReference { name: cluster }) = &request.spec.cluster_ref else {
         screen.print(&[

@@ -245,8 +245,10 @@ fn normalize_fields(
     mistakes: &mut Vec<Mistake>,
 ) {
     let count = mistakes.len();
+    let mut misspelled = Vec::new();
     if let Some(known) = schema["properties"].as_object() {
         for name in fields.keys().filter(|name| !known.contains_key(*name)) {
+            misspelled.extend(closest_name(name, known.keys().map(String::as_str)));
             let remedy = suggest(name, known.keys().map(String::as_str));
             mistakes.push(Mistake::new(
                 field_path(path, name),
@@ -274,11 +276,8 @@ fn normalize_fields(
     }
     for name in strings_in(&schema["required"]).filter(|name| !fields.contains_key(*name)) {
         // A misspelled or null field is also missing, but has already been reported.
-        let suggestion = did_you_mean(name);
-        let is_reported = |mistake: &Mistake| {
-            mistake.text.ends_with(&suggestion) || mistake.path == field_path(path, name)
-        };
-        if !mistakes.iter().skip(count).any(is_reported) {
+        let is_reported = |mistake: &Mistake| mistake.path == field_path(path, name);
+        if !misspelled.contains(&name) && !mistakes.iter().skip(count).any(is_reported) {
             mistakes.push(Mistake::new(field_path(path, name), "is required"));
         }
     }
@@ -364,21 +363,19 @@ fn duplicate_indices<'a>(schema: &'a Value, items: &'a [Value]) -> impl Iterator
 /// Suggests the known name that is closest to `wrong`. If none is close, lists all known names.
 fn suggest<'a>(wrong: &str, known: impl Iterator<Item = &'a str>) -> String {
     let known: Vec<_> = known.collect();
-    let wrong: String = wrong.to_lowercase().chars().take(NAME_MAX).collect();
-    let distances = known
-        .iter()
-        .map(|name| (strsim::osa_distance(&wrong, &name.to_lowercase()), name));
-    match distances
-        .min()
-        .filter(|(distance, _)| *distance <= TYPOS_MAX)
-    {
-        Some((_, name)) => did_you_mean(name),
+    match closest_name(wrong, known.iter().copied()) {
+        Some(name) => format!("did you mean {}?", quoted(name, NAME_MAX)),
         None => format!("the known ones are {}", known.join(", ")),
     }
 }
 
-fn did_you_mean(name: &str) -> String {
-    format!("did you mean {}?", quoted(name, NAME_MAX))
+/// Returns the known name of which `wrong` is probably a misspelling.
+fn closest_name<'a>(wrong: &str, known: impl Iterator<Item = &'a str>) -> Option<&'a str> {
+    let wrong: String = wrong.to_lowercase().chars().take(NAME_MAX).collect();
+    let (distance, name) = known
+        .map(|name| (strsim::osa_distance(&wrong, &name.to_lowercase()), name))
+        .min()?;
+    (distance <= TYPOS_MAX).then_some(name)
 }
 
 fn strings_in(list: &Value) -> impl Iterator<Item = &str> {
