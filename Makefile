@@ -142,8 +142,8 @@ soak: programs ## Run load and certificate rotations for ICHOR_SOAK_SECONDS (600
 	@$(DIRECT) $(INTEGRATION) rotation::soak -- --ignored --nocapture
 
 .PHONY: check
-check: lint rustdoc ## Also check import cycles, each crate alone, documentation and dependencies
-	@$(INTEGRATION) --quiet no_import_cycles
+check: lint rustdoc ## Also check import cycles, layers, each crate alone, documentation and dependencies
+	@$(INTEGRATION) --quiet -- no_import_cycles documents::layers
 	@for crate in crds certs talos machineconfig core webhook api; do cargo check --quiet --locked -p ichor-$$crate; done
 	@# ichor-core must not depend on clients or an async runtime [pure-crates]. This prints forbidden dependencies.
 	@tree=$$(cargo tree --locked -p ichor-core -e normal --prefix none); ! grep -E '^(kube-client|tokio|hyper|tonic)[- ]' <<<"$$tree"

@@ -7,10 +7,10 @@ use std::iter::Peekable;
 use std::path::Path;
 
 /// The path of a module or an item from the root of its crate.
-type Name = Vec<String>;
+pub(super) type Name = Vec<String>;
 
 /// Returns the sources of a crate by module, without tests.
-fn modules(src: &Path) -> Result<BTreeMap<Name, String>> {
+pub(super) fn modules(src: &Path) -> Result<BTreeMap<Name, String>> {
     let mut files = Vec::new();
     super::sources(src, &mut files)?;
     let mut modules = BTreeMap::<Name, String>::new();
@@ -130,7 +130,7 @@ fn read<'a>(
 }
 
 /// Returns the names of its own crate that a module imports.
-fn imports(module: &Name, source: &str) -> Vec<Name> {
+pub(super) fn imports(module: &Name, source: &str) -> Vec<Name> {
     let mut found = Vec::new();
     let mut tokens = tokens(source).into_iter().peekable();
     while let Some(token) = tokens.next() {
@@ -159,7 +159,10 @@ fn imports(module: &Name, source: &str) -> Vec<Name> {
 }
 
 /// Returns the module that defines a name.
-fn origin<'a>(imports: &'a BTreeMap<Name, Vec<Name>>, name: &[String]) -> Option<&'a Name> {
+pub(super) fn origin<'a>(
+    imports: &'a BTreeMap<Name, Vec<Name>>,
+    name: &[String],
+) -> Option<&'a Name> {
     let mut prefixes = (0..=name.len()).rev().map(|length| &name[..length]);
     let (module, own) = prefixes.find_map(|prefix| imports.get_key_value(prefix))?;
     let inside = module.len() + 1;

@@ -1,6 +1,7 @@
 //! Tests that the documents agree with the code. Every test that they cite must exist, so that a renamed test is noticed.
 
 mod cycles;
+mod layers;
 mod links;
 mod objects;
 mod reference;
