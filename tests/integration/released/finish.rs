@@ -106,6 +106,7 @@ impl Cluster {
             Awaited::Confirmation => "/status/findings/0",
             Awaited::Pruning | Awaited::Risk => "/status/awaitingAcceptance/0",
             Awaited::Correction => "/status/unprovenChange",
+            Awaited::Unpause => "/spec/paused",
         };
         let stored = self
             .objects
@@ -130,6 +131,7 @@ impl Cluster {
                 return Ok(());
             }
             Awaited::Correction => return self.correct_patch().await,
+            Awaited::Unpause => return self.unpause().await,
             Awaited::Acceptance | Awaited::Pruning | Awaited::Risk => ["cluster", "accept"],
             Awaited::Confirmation => ["operation", "confirm"],
         };
@@ -137,6 +139,19 @@ impl Cluster {
         // Admission may time out on a busy machine.
         eventually("the consent", async || {
             check_output(&run(&self.kubectl, &command, "").await?, 0, &[]).map(Some)
+        })
+        .await
+    }
+
+    async fn unpause(&self) -> Result<()> {
+        let change = json!({"spec": {"paused": false}});
+        eventually("the end of the pause to be admitted", async || {
+            let merged = self
+                .kubectl
+                .merge("taloscluster", &self.site.cluster, &change, &[])
+                .await?;
+            ensure!(merged.ok, "{merged:?}");
+            Ok(Some(()))
         })
         .await
     }

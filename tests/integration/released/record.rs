@@ -331,7 +331,10 @@ impl Run {
         let own = objects.iter().filter(|object| {
             let is_serving =
                 self.file.ends_with("later.jsonl") && name(object) == "ichor-webhook-tls";
+            let lists_requests =
+                self.file.ends_with("paused.jsonl") && name(object) == "ichor-requests";
             is_serving
+                || lists_requests
                 || name(object).contains(cluster)
                 || object["spec"]["clusterRef"]["name"] == cluster
         });

@@ -9,7 +9,7 @@
 # offline:  whether "ichor backup restore --from" begins to restore the cluster's snapshot after the controller is killed. The recording then has
 #           its state folder.
 # boards:   whether the machines run an image with the overlay of a board.
-# awaits:   what holds the work: "trial", "confirmation", "pruning", "risk", "correction" or "acceptance".
+# awaits:   what holds the work: "trial", "confirmation", "pruning", "risk", "correction", "unpause" or "acceptance".
 #           For an acceptance, the last step is undone by hand.
 # steps:    lists of objects, which get the cluster as their clusterRef and as their default name. A step begins when the
 #           controller has nothing left to do. An object with "delete" is deleted.
@@ -206,6 +206,16 @@ outside:
       spec:
         target: {role: worker}
         patch: '{apiVersion: v1alpha1, kind: KubeNodeConfig, nodeIP: {validSubnets: [192.0.2.0/24]}}'
+
+# Flux has requested a reset, which needs manual action because the cluster is paused. This recording also gets the Lease that lists such requests.
+paused:
+  machines: {cp: null, worker: Reset}
+  cluster: {paused: true}
+  awaits: unpause
+  steps:
+  - - kind: TalosOperation
+      metadata: {labels: *flux}
+      spec: {kind: reset, node: {name: "${cluster}-worker", confirm: "${cluster}-worker"}}
 
 rolling:
   machines: {cp: Reboot}

@@ -61,6 +61,8 @@ pub enum Awaited {
     Risk,
     /// A person corrects the typo in the patch of the cluster.
     Correction,
+    /// A person ends the pause of the cluster.
+    Unpause,
 }
 
 /// A machine at the time when the controller was killed.

@@ -343,3 +343,23 @@ fn contains(now: &Value, stored: &Value, path: &str) -> Result<()> {
         _ => bail!("{path} is {now}, not {stored}"),
     }
 }
+
+/// The Lease has its requests in an annotation, which a round trip of its type does not decode.
+#[test]
+fn a_request_from_git_that_a_release_has_listed_is_still_known() -> Result<()> {
+    let text = std::fs::read_to_string(data("stored/6c0c1eae/paused.jsonl"))?;
+    let line_with = |words: &'static str| {
+        text.lines()
+            .find(|line| line.contains(words))
+            .context(words)
+    };
+    let lease: Lease = serde_json::from_str(line_with(ichor_core::git::repeats::LEASE)?)?;
+    let request: crds::TalosOperation =
+        serde_json::from_str(line_with(r#""kind":"TalosOperation""#)?)?;
+    ensure!(ichor_core::git::repeats::is_recorded(
+        &lease,
+        "paused-6c0c1eae",
+        &request.spec
+    ));
+    Ok(())
+}

@@ -41,6 +41,7 @@ versions! {
     from_0_6_0: "0.6.0", ["11d519a2"], 1;
     from_0_7_0: "0.7.0", ["684ca9d4"], 1;
     from_0_8_0: "0.8.0", ["bbba5e9c"], 1;
+    from_0_9_0: "0.9.0", ["6c0c1eae"], 1;
 }
 
 /// Declares the tests of the rows. Those between the first and the last row are ignored, so that

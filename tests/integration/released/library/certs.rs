@@ -1,6 +1,7 @@
 //! The released items of `ichor_certs`.
 
 use ichor_certs::{AuthorityError, BundleError, CertificateAuthority, CertificateCache, ClientCertificate, MintError, Role, SecretsBundle};
+use ichor_certs::crypto_provider;
 variants!(AuthorityError: CertificateMalformed CertificateNotPem Key(0) KeyMismatch KeyUnusable Name NotACertificate(0) NotAnAuthority);
 variants!(BundleError: Authority(part defect) Expired(part not_after) MachineConfiguration NoAuthority(0) NoCertificate(0) NoClusterId
     NoKey(0) NotABundle(line) NotBase64(part field) NotYetValid(part not_before));

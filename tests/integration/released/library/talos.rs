@@ -5,7 +5,7 @@ use ichor_talos::{Addresses, ApiServer, ApplyMode, ApplyReport, BootImage, Budge
     Guard, Hardware, HardwareDisk, HardwareLink, Identity, Installation, Installed, Kind, LeaseLost, LinkDefect, Load, Log, MachineStatus,
     MachineType, Mount, Observer, OtherLink, Outcome, PORT, Pool, Readiness, RebootMode, ResetRequest, Service, ServiceState, Stage,
     TalosError, Talosconfig, TalosconfigError, Unguarded, Unobserved, UpgradeApi, Version, Volume};
-use ichor_talos::{ControllerEvent, LinkNames};
+use ichor_talos::{ControllerEvent, LinkAddress, LinkNames};
 fields!(Addresses, ..: floating own);
 variants!(ApiServer: NotReady Outdated Ready Unknown);
 variants!(ApplyMode: DryRun First NoReboot Staged);
@@ -19,7 +19,7 @@ methods!(Connection: address addresses api_server apply_configuration boot_id bo
     configuration diagnostics discovered_volumes disks etcd_defragment etcd_disarm_alarms etcd_forfeit_leadership etcd_leave
     etcd_local_member_id etcd_members etcd_remove_member etcd_snapshot etcd_status fingerprint hardware hardware_noting_macs
     has_current_api_server_pod hostname identity install installation installation_error is_etcd_empty is_init is_usable kernel_command_line
-    kernel_log kubelet_healthy_since lacks_name_server lacks_time_server configured_at controller_events link_names
+    kernel_log kubelet_healthy_since lacks_name_server lacks_time_server configured_at controller_events link_addresses link_names
     load log_names machine_status machine_type manifests mounts next_configuration node_identity node_name peer_certificate
     peer_verified_by power_cycle pull_image pull_pod_image readiness reboot reboot_with recover_etcd reset reset_with resources_as_yaml
     restart_kubelet service_log service_states services shutdown stage static_pod try_configuration upgrade upgrade_with version
@@ -51,8 +51,9 @@ fields!(Installed: exit_code output);
 variants!(Kind: AlreadyDone Answer CertificateRequired ClientCa ClientCertificate ClientCertificateTime Closed Connect Deadline Garbled
     Handshake LeaseLost LocalAddress Maintenance NodeCertificateTime PinMismatch RebootRequired Role TooLarge Unsupported Volume WrongCa
     WrongName);
+fields!(LinkAddress, ..: ip link);
 variants!(LinkDefect: NoAddress NotEthernet Virtual(0));
-fields!(LinkNames, ..: aliases is_physical name);
+fields!(LinkNames, ..: aliases has_carrier is_physical name);
 fields!(Load: booted_at busy_seconds cpus idle_seconds memory memory_available);
 methods!(Log: chunk);
 fields!(MachineStatus: ready stage);
