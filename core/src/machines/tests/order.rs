@@ -1,5 +1,6 @@
 //! Tests which machine gets a change first [order-by-harm].
 
+use super::gate::{judged, sick};
 use super::undone::sent;
 use super::upkeep::{SYSCTL, joined, member, upkeep};
 use super::*;
@@ -74,5 +75,23 @@ fn the_holder_has_the_endpoint_or_a_vip_now() {
             want,
             "{address}"
         );
+    }
+}
+
+#[test]
+fn a_healthy_control_plane_whose_change_was_undone_lets_a_worker_go_first() {
+    let label = "machine: {nodeLabels: {a: b}}";
+    let mut changed = joined("controlplane");
+    changed.status = Some(sent(&member(changed.clone(), "", SYSCTL)).report.status);
+    let undone = judged(member(changed.clone(), "", SYSCTL));
+    let released = judged(sick(undone.clone(), "", ""));
+    let unhealthy = judged(sick(changed, SYSCTL, SYSCTL));
+    for (what, facts, want) in [
+        ("undone", member(undone.clone(), "", label), Rank::Later),
+        ("released", member(released, "", label), Rank::Later),
+        ("still down", sick(undone, "", label), Rank::First),
+        ("not undone", member(unhealthy, SYSCTL, label), Rank::First),
+    ] {
+        assert_eq!(sent(&facts).turn.expect("a turn").rank, want, "{what}");
     }
 }

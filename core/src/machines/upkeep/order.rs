@@ -5,7 +5,7 @@ use super::rollout::{Rank, Turn, awaits_correction};
 use super::rules::needs_repair;
 use crate::common::text::host_of;
 use crate::config::configuration::Update;
-use crate::last_change::{ChangeState, unproven_content};
+use crate::last_change::{ChangeState, Failure, unproven_content};
 use crate::machines::change::verdict::is_silent_or_unhealthy;
 use crate::machines::{Facts, Running, Settings, Trial};
 use crate::talos::health::Etcd;
@@ -88,7 +88,8 @@ fn rank(facts: &Facts, update: &Update) -> Rank {
         .chain([&facts.machine])
         .filter_map(unproven_content);
     let is_correction = update.differences.is_empty()
-        || ChangeState::of(&facts.machine).is_judged()
+        || (ChangeState::of(&facts.machine).is_judged()
+            && !is_restored_control_plane(facts, update))
         || unproven.any(|change| {
             change.is_touched_by(update)
                 && !change
@@ -116,4 +117,14 @@ fn rank(facts: &Facts, update: &Update) -> Rank {
     } else {
         Rank::Later
     }
+}
+
+/// Whether the machine is a healthy control plane whose failed change was undone. It needs no
+/// correction, so a worker should try its next change first.
+fn is_restored_control_plane(facts: &Facts, update: &Update) -> bool {
+    // A released change no longer says how it has failed, but the machine lacks its undone parts.
+    let is_undone = ChangeState::of(&facts.machine) == ChangeState::Failed(Failure::Undone)
+        || unproven_content(&facts.machine)
+            .is_some_and(|failed| !failed.missing_before(update).parts().is_empty());
+    facts.is_control_plane() && is_undone && !is_silent_or_unhealthy(facts)
 }
