@@ -109,10 +109,16 @@ pub(crate) fn may_keep_old_pods(facts: &Facts) -> bool {
             .any(|failed| failed.purpose == Purpose::Start(Part::StaticPods))
 }
 
-/// Names the controllers that Ichor's changes have broken, even if they work again.
+/// Describes what Ichor's changes have broken, even if it works again.
 pub(super) fn describe_earlier(machine: &TalosMachine) -> Option<String> {
-    let names = Vec::from_iter(stored_defects(machine).controllers);
-    (!names.is_empty()).then(|| controllers::describe_earlier(&names, machine))
+    let defects = stored_defects(machine);
+    let names = Vec::from_iter(defects.controllers);
+    if !names.is_empty() {
+        return Some(controllers::describe_earlier(&names, machine));
+    }
+    defects
+        .name_servers
+        .then(|| "No name server of the machine responded with the change".to_owned())
 }
 
 /// Whether the status says that the next boot of a machine may fail.

@@ -23,8 +23,8 @@ use ichor_crds::{Acceptance, NodeAddress, RiskyChange, TalosMachine};
 use ichor_machineconfig::{Effect, Part};
 use std::time::Duration;
 
-/// The message for a failed try. It is vague because Ichor cannot tell whether the change or
-/// something else prevented the connection.
+/// The message for a try that has failed without a defect. It is vague because Ichor cannot tell
+/// whether the change or something else prevented the connection.
 pub(crate) const NOT_CONFIRMED: &str =
     "Ichor could not confirm a change of the network on a new connection in time";
 

@@ -215,3 +215,27 @@ fn the_trial_of_a_tried_change_does_not_pass_before_its_end() {
         None
     );
 }
+
+#[test]
+fn a_try_that_fails_for_its_name_servers_says_so() {
+    let names = "{apiVersion: v1alpha1, kind: ResolverConfig, nameservers: [{address: 10.5.0.53}]}";
+    let patch = format!("{BLOCK}\n---\n{names}");
+    let mut facts = trying(&patch);
+    facts.checks.name_servers = NameServers::Silent;
+    facts.ages.tried = LATE;
+    add_defects(&mut facts);
+    let mut reverted = member(gate::judged(facts), "", &patch);
+    reverted.checks.name_servers = NameServers::Responding;
+    // The second reading finds the verdict of the first.
+    for _ in 0..2 {
+        let status = reported(&reverted).status;
+        let (_, why, message) = ready(&status);
+        assert_eq!(why, reason::NETWORK_TRY_FAILED);
+        assert!(
+            message.contains("No name server of the machine responded"),
+            "{message}"
+        );
+        assert!(!message.contains("new connection"), "{message}");
+        reverted.machine.status = Some(status);
+    }
+}

@@ -7,6 +7,7 @@ use crate::config::encryption::COMPLETE_BUNDLE;
 use crate::config::untried::{ADVICE, Untried};
 use crate::last_change::staged_hash;
 use crate::machines::Facts;
+use crate::machines::change::defects::{self, Usability};
 use crate::machines::change::text::REVERT;
 use crate::machines::change::tries::NOT_CONFIRMED;
 use crate::talos::readyz::silence_warning;
@@ -50,9 +51,7 @@ impl Missing<'_> {
                 } else {
                     ""
                 };
-                format!(
-                    "{NOT_CONFIRMED}, and the machine runs its earlier configuration.{warning} {REVERT}"
-                )
+                format!("{}.{warning} {REVERT}", failed_try(facts))
             }
             Cause::Undone => format!(
                 "the machine was never seen healthy with its last change, and Talos or a user has undone it. It differs from its objects in {}. \
@@ -105,6 +104,18 @@ impl Missing<'_> {
             ));
         }
         sentences.join(". ")
+    }
+}
+
+/// Says why Talos has reverted a try of the network.
+fn failed_try(facts: &Facts) -> String {
+    let outcome = "and the machine runs its earlier configuration";
+    match defects::describe_earlier(&facts.machine) {
+        // A defect that outlasts the rollback may come from an earlier change.
+        Some(defect) if defects::usability(facts) == Usability::Usable => {
+            format!("a change of the network has failed a check, {outcome}. {defect}")
+        }
+        Some(_) | None => format!("{NOT_CONFIRMED}, {outcome}"),
     }
 }
 
