@@ -181,12 +181,14 @@ impl Sending<'_> {
                 }
             }
             // The record cannot describe a staged change and a running one at once. So a staged
-            // update is recorded only after the verdict on the running change has ended.
+            // update gets its own record only after the verdict on the running change has ended.
             Some(Failure::Lost | Failure::Unhealthy) if !is_down && self.mode != Mode::Stage => {
                 Relation::InRecovery
             }
             Some(Failure::Unhealthy) if keeps_earlier_part => Relation::BesideFailure,
-            None if keeps_earlier_part && has_staged_edit(self.last, self.seen) => {
+            None | Some(Failure::Lost)
+                if keeps_earlier_part && has_staged_edit(self.last, self.seen) =>
+            {
                 Relation::BesideFailure
             }
             None | Some(_)
@@ -247,11 +249,15 @@ impl Sending<'_> {
         // An earlier edit that is still on trial may have repaired the machine. This update may
         // then break it anew, so all of it joins the record.
         let may_be_repaired = is_applied && matches!(self.trial, Trial::Watched(_));
+        // The same goes for the boot of a machine that already works again. The reboot policy may
+        // start that boot before the verdict has ended.
+        let stages_in_recovery =
+            self.mode == Mode::Stage && !is_down(&self.seen.contact, self.trial);
         let edited = self
             .earlier
             .clone()
             .with_replacements(self.update)
-            .with_new_parts(self.update, |_| may_be_repaired)
+            .with_new_parts(self.update, |_| may_be_repaired || stages_in_recovery)
             .with_edits(&self.update.rendered, |_| is_applied);
         // The boot into a staged edit may end all contact, and nothing would show then which value
         // the machine has got.
@@ -260,7 +266,10 @@ impl Sending<'_> {
         let mut after = self.judged.clone();
         if let Some(change) = &mut after.change
             && !edited.is_empty()
-            && (self.failure == Some(Failure::Unhealthy) || is_applied || stages_edit)
+            && (self.failure == Some(Failure::Unhealthy)
+                || is_applied
+                || stages_edit
+                || stages_in_recovery)
         {
             change.content = edited;
         }
