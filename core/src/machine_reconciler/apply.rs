@@ -13,6 +13,7 @@ use super::turns::{self, with_rollout};
 use super::writer::{Response, Writer};
 use crate::Next;
 use crate::common::status::spec_changed;
+use crate::last_change::{ChangeState, staged_hash};
 use crate::machines::{
     ApplyPlan, Comparison, ConfirmPlan, Facts, record_answers, report_operation, report_refusal,
     report_turn, tries_api_server,
@@ -139,6 +140,14 @@ pub async fn confirm<W: Writer>(
     // which a renewal of the Lease proves [try-the-only-api-server].
     if tries_api_server(&facts.machine) {
         process.lease_renewed().await?;
+    }
+    // No write precedes this call, so no conflict reveals a store that is behind. The machine may
+    // have staged its correction by now, and must not drop that [read-live-before-acting].
+    if ChangeState::of(&facts.machine) == ChangeState::Staged {
+        let live = process.live_machine(&name).await?;
+        if live.is_none_or(|live| staged_hash(&live) != staged_hash(&facts.machine)) {
+            return Ok(Next::After(settings.watch));
+        }
     }
     match process.confirm(&plan.connection, &plan.hash).await {
         Answer::Accepted => {

@@ -33,6 +33,8 @@ pub(crate) enum ReadTransition {
     Proven,
     /// The machine was wiped, and its change holds nothing.
     Wiped,
+    /// The machine has dropped its staged change, but the report of that call was lost.
+    Dropped,
     /// The machine is still on the boot on which the change was staged.
     AwaitsBoot,
     /// The machine still runs the configuration that the change should have replaced.
@@ -77,7 +79,7 @@ impl ReadTransition {
     pub(super) fn state_after(self, before: ChangeState) -> ChangeState {
         match self {
             Self::Unchanged => before,
-            Self::Proven | Self::Wiped => ChangeState::Settled,
+            Self::Proven | Self::Wiped | Self::Dropped => ChangeState::Settled,
             Self::AwaitsBoot => ChangeState::Staged,
             Self::NotArrived => ChangeState::Unanswered,
             Self::Arrived => ChangeState::Settling,
@@ -120,6 +122,9 @@ fn choose_transition(
     let Some(change) = last.unproven() else {
         return ReadTransition::Unchanged;
     };
+    if is_dropped(last, change, seen) {
+        return ReadTransition::Dropped;
+    }
 
     // Whether the objects still have the change; `None` if they were not rendered.
     let is_declared = || {
@@ -162,6 +167,24 @@ fn choose_transition(
             Arrival::Pending => ReadTransition::NotArrived,
         },
     }
+}
+
+/// Whether an outdated staged change is gone before its boot. If its record stayed, the change would
+/// look undone after that boot, and would hold its other parts on all machines.
+fn is_dropped(last: &LastChange, change: &Unproven, seen: &Observation<'_>) -> bool {
+    let Some(update) = seen.update() else {
+        return false;
+    };
+    // Only a hash that Talos has returned can differ from the recorded one.
+    let is_replaced = last.reboot.as_ref().is_some_and(|staged| {
+        staged.config_hash.is_some() && staged.config_hash.as_deref() != seen.next_hash
+    });
+    last.newly_staged().is_some()
+        && seen.contact.arrival(Some(change)) == Arrival::Pending
+        && is_replaced
+        && seen.next_hash == seen.running_hash
+        && !change.content.is_fully_in(&update.rendered)
+        && change.content.missing_before(update) == change.content
 }
 
 /// Whether the machine works, and runs the parts of its change as the objects declare them.

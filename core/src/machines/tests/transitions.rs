@@ -80,6 +80,13 @@ fn with_failed_staged_change() -> Facts {
     facts
 }
 
+fn with_dropped_change() -> Facts {
+    let mut facts = with_failed_staged_change();
+    let configuration = running(&mut facts).configuration.get_or_insert_default();
+    upkeep(&mut facts).staged = Some(configuration.hash.clone());
+    facts
+}
+
 #[test]
 fn each_transition_has_a_case() {
     let unhealthy = || judged(sick(changed(SYSCTL), SYSCTL, SYSCTL));
@@ -87,6 +94,7 @@ fn each_transition_has_a_case() {
         ("Unchanged", member(joined("worker"), "", "")),
         ("Proven", member(changed(SYSCTL), SYSCTL, SYSCTL)),
         ("Wiped", facts(changed(SYSCTL), in_maintenance(1))),
+        ("Dropped", with_dropped_change()),
         ("AwaitsBoot", member(changed(ENV), "", ENV)),
         ("NotArrived", with_lost_call()),
         ("Arrived", watched(member(changed(SYSCTL), SYSCTL, SYSCTL))),
