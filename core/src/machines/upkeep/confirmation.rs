@@ -19,7 +19,7 @@ use crate::machines::change::tries::{
     has_ready_node, risks_only_api_server, risks_only_kubelet, running_hash, runs_tried,
     tries_api_server, tries_kubelet,
 };
-use crate::machines::health::readiness::set_healthy_condition;
+use crate::machines::health::readiness::{set_healthy_condition, unhealthy_hold};
 use crate::machines::hold::set_ready;
 use crate::machines::{Facts, Report, Settings, rules};
 use crate::talos::address::record_address;
@@ -229,7 +229,8 @@ pub(in crate::machines) fn confirm<C>(
     } else {
         "a new connection works, so the changed network settings are now permanent"
     };
-    match rules::outage(facts, settings) {
+    // A sick machine must not look ready, or the reboot policy would go on to the next one.
+    match rules::outage(facts, settings).or_else(|| unhealthy_hold(facts, settings)) {
         None => set_ready(&mut status, machine, true, reason, text, now),
         Some(hold) => set_ready(&mut status, machine, false, hold.reason, &hold.message, now),
     }

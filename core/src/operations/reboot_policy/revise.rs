@@ -5,13 +5,13 @@
 
 use super::{due_reboot, is_rolling, staged_change};
 use crate::common::time::elapsed;
-use crate::last_change::{ChangeState, Release, reboot_record};
+use crate::last_change::{ChangeState, LastChange, Release, reboot_record};
 use crate::machines::change::gate;
 use crate::operations::entry_flag;
 use crate::operations::kinds::{MACHINES_MAX, canary, one_at_a_time};
 use crate::operations::steps::{StagedConfiguration, Step, window};
 use crate::operations::{CONSENT, OperationFacts, worker_first};
-use crate::talos::membership::{health, is_ready, is_running, is_silent};
+use crate::talos::membership::{health, is_powered_off, is_ready, is_running, is_silent};
 use crate::{HasConditions as _, MachineExt as _, OperationExt as _};
 use ichor_crds::MachineOperationPhase::{Held, InProgress, Pending};
 use ichor_crds::conditions::{WAITING, machine::CLUSTER_TRANSITIONING};
@@ -19,6 +19,10 @@ use ichor_crds::{MachineOperationStatus, OperationPhase, TalosCluster, TalosMach
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt as _;
 use std::collections::HashMap;
+use std::time::Duration;
+
+/// Time after which an unhealthy machine that has no verdict on its change is not expected to get one.
+const VERDICT_WAIT: Duration = Duration::from_mins(3);
 
 /// Returns the new entries of the operation; `None` if they do not change. `facts` has all machines
 /// of the cluster, except while a machine is in progress and has not failed.
@@ -73,6 +77,9 @@ fn revise(entry: &mut MachineOperationStatus, cluster: &TalosCluster, facts: &Op
             && started.is_some_and(|time| elapsed(time.0, facts.now) < CONSENT);
         let windows = window::applicable(cluster, &facts.operation.spec);
         let is_closed = window::wait_if_closed(windows, facts.now).is_some();
+        if due.is_none() && awaits_verdict(machine, facts) {
+            return;
+        }
         if due.is_none() {
             skip(entry, "it needs no reboot any more, or is left alone");
         } else if is_closed && !is_under_way {
@@ -111,6 +118,18 @@ fn revise(entry: &mut MachineOperationStatus, cluster: &TalosCluster, facts: &Op
     } else if !is_rolling(cluster) || may_go_on_without(entry, machine, cluster, facts) {
         give_up(entry, "it has not come back healthy", facts);
     }
+}
+
+/// Whether the machine has just become unhealthy with a change that it has booted. If it were skipped
+/// before its verdict, nothing would keep the next machine from booting that change [one-gate].
+fn awaits_verdict(machine: &TalosMachine, facts: &OperationFacts) -> bool {
+    let last = LastChange::of(machine);
+    last.state() == ChangeState::Settling
+        && last.was_staged()
+        && health(machine).is_some_and(|healthy| {
+            healthy.status != "True"
+                && elapsed(healthy.last_transition_time.0, facts.now) < VERDICT_WAIT
+        })
 }
 
 /// Whether the entry is a control plane that waits because etcd cannot spare it. Such a wait may
@@ -157,6 +176,16 @@ fn may_go_on_without(
         ChangeState::Failed(_) => others.any(|other| {
             due_reboot(cluster, other).is_some() && gate::boot_blocker(other, [machine]).is_none()
         }),
+        // The machine has returned and staged another change, but is not due. That lasts if it is
+        // powered off, or if it waits for a stopped control plane that needs a reboot to recover.
+        ChangeState::Staged if machine.boot_id() != entry.boot_id.as_deref() => {
+            is_powered_off(machine)
+                || others.any(|other| {
+                    other.is_control_plane()
+                        && !is_running(other)
+                        && due_reboot(cluster, other).is_some()
+                })
+        }
         // The reconciler of the machine has not marked the change as failed yet, so nothing would
         // keep the other machines from booting it.
         ChangeState::Unanswered
