@@ -450,3 +450,24 @@ fn the_policy_starts_no_reboot_only_because_another_machine_has_restarted() {
         );
     }
 }
+
+#[test]
+fn the_advice_to_reboot_uses_the_host_name_if_it_is_unique() {
+    let mut namesake = machine(2, "worker");
+    namesake.spec.hostname = Some("node-1".to_owned());
+    namesake.spec.cluster_ref.as_mut().expect("a cluster").name = "lab".to_owned();
+    for (rivals, name) in [
+        (vec![], "node-1".to_owned()),
+        (vec![stored(namesake)], uuid(1)),
+    ] {
+        let mut facts = member(joined("worker"), "", super::upkeep::SYSCTL);
+        upkeep(&mut facts).outcome = Some(Outcome::Rebooted);
+        facts.others.rivals = rivals;
+        let status = super::undone::sent(&facts).report.status;
+        let message = ready(&status).2;
+        assert!(
+            message.contains(&format!("ichor machine reboot {name} ")),
+            "{message}"
+        );
+    }
+}

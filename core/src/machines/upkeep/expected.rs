@@ -34,7 +34,7 @@ pub(crate) fn update_holds(mut facts: Facts, update: Update) -> ExpectedUpdate {
         .filter_map(|rule| rule(&facts, &upkeep, &Settings::default()));
     ExpectedUpdate {
         holds: holds.collect(),
-        is_reboot_automatic: reboot::is_automatic(&facts),
+        is_reboot_automatic: reboot::is_automatic(&facts, &Settings::default()),
     }
 }
 

@@ -255,7 +255,8 @@ fn staged(
     let announced = record_update(&mut report.status, facts, update, Mode::Stage, settings);
     LastChange::edit(&mut report.status, |last| {
         note_staged(last, facts, update.rendered.hash(), boot);
-        last.reboot.get_or_insert_default().automatic = is_automatic(facts).then_some(true);
+        last.reboot.get_or_insert_default().automatic =
+            is_automatic(facts, settings).then_some(true);
     });
     (announced, report)
 }

@@ -1,24 +1,25 @@
 //! Decides whether the reboot policy or a person reboots a machine that has staged its
 //! configuration, and reports what the machine waits for.
 
-use super::rules::stopped_control_plane;
+use super::rules::{needs_repair, stopped_control_planes};
 use crate::config::configuration::Update;
 use crate::machines::change::reboot::{staged_change, was_requested};
 use crate::machines::hold::Hold;
 use crate::machines::{Facts, RebootProgress, Settings, is_rolling};
 use crate::talos::membership::has_joined;
-use ichor_crds::conditions::machine as reason;
+use crate::{HasConditions as _, MachineExt as _};
+use ichor_crds::conditions::{ETCD_HAS_LEADER, machine as reason};
 use kube::ResourceExt as _;
 
 /// Whether the reboot policy may reboot the machine. The machine must have joined its cluster,
 /// because otherwise it has no Node to drain.
-pub(super) fn is_automatic(facts: &Facts) -> bool {
+pub(super) fn is_automatic(facts: &Facts, settings: &Settings) -> bool {
     let is_free = facts.requests.actor.is_none() || facts.is_with_reboot_policy();
     facts.cluster.as_ref().is_ok_and(is_rolling)
         && has_joined(&facts.machine)
         && is_free
         && !was_requested(facts)
-        && keeps_quorum(facts)
+        && keeps_quorum(facts, settings)
         && !is_only_suspected(facts)
 }
 
@@ -33,14 +34,23 @@ fn is_only_suspected(facts: &Facts) -> bool {
 
 /// Whether etcd keeps its quorum while the machine reboots. A single control plane passes, because
 /// its reboot always interrupts etcd.
-fn keeps_quorum(facts: &Facts) -> bool {
+fn keeps_quorum(facts: &Facts, settings: &Settings) -> bool {
     let is_one_of_two = facts.is_control_plane() && facts.others.control_planes.len() == 1;
-    !is_one_of_two && stopped_control_plane(facts).is_none()
+    // Two broken control planes must not wait for each other's reboot while their members of etcd
+    // work. The operation asks etcd again before it reboots the machine.
+    let is_repair = needs_repair(facts, settings);
+    !is_one_of_two
+        && stopped_control_planes(facts).all(|other| {
+            let leader = other.condition(ETCD_HAS_LEADER);
+            is_repair
+                && other.stage() == Some("running")
+                && leader.is_some_and(|leader| leader.status == "True")
+        })
 }
 
 /// Returns the hold of a machine that has staged its configuration and waits for the reboot.
 pub(super) fn awaited_reboot_hold(facts: &Facts, update: &Update, settings: &Settings) -> Hold {
-    if !is_automatic(facts) {
+    if !is_automatic(facts, settings) {
         return reboot_required(facts, update, settings);
     }
     let change = staged_change(facts, update.rendered.hash());
@@ -81,16 +91,31 @@ fn reboot_required(facts: &Facts, update: &Update, settings: &Settings) -> Hold 
     } else if is_only_suspected(facts) {
         "another machine restarted right after it got this change, so the change is staged, and no policy reboots for it. If it has crashed that \
          machine, revert it. Otherwise, reboot"
-    } else if facts.cluster.as_ref().is_ok_and(is_rolling) && !keeps_quorum(facts) {
+    } else if facts.cluster.as_ref().is_ok_and(is_rolling) && !keeps_quorum(facts, settings) {
         "the new configuration requires a reboot, during which etcd has no quorum. Reboot the machine"
     } else {
         "the new configuration requires a reboot. Reboot the machine"
     };
-    let name = facts.machine.name_any();
+    let name = name_in_command(facts);
     let namespace = facts.machine.namespace().unwrap_or_default();
     let text = format!(
         "{why}: ichor machine reboot {name} -n {namespace}. Changed settings: {}",
         update.changed_paths()
     );
     Hold::person(reason::REBOOT_REQUIRED, text).with_recheck(settings.probe)
+}
+
+/// Returns the machine's host name, or the name of its object if another machine has that host name.
+fn name_in_command(facts: &Facts) -> String {
+    let label = facts.machine.label();
+    if facts
+        .others
+        .rivals
+        .iter()
+        .any(|other| other.label() == label)
+    {
+        facts.machine.name_any()
+    } else {
+        label
+    }
 }

@@ -424,17 +424,24 @@ fn control_planes(facts: &Facts, _: &Upkeep, settings: &Settings) -> Option<Hold
 }
 
 /// For a control plane, returns another control plane that is not running.
-pub(super) fn stopped_control_plane(facts: &Facts) -> Option<&Stored> {
-    let mut others = facts.others.control_planes.iter();
+fn stopped_control_plane(facts: &Facts) -> Option<&Stored> {
+    stopped_control_planes(facts).next()
+}
+
+/// For a control plane, returns all other control planes that are not running.
+pub(super) fn stopped_control_planes(facts: &Facts) -> impl Iterator<Item = &Stored> {
     // After a restore, nothing is known about it.
     let may_run = |other: &TalosMachine| is_configured(other) || ready(other).is_none();
     // If all control planes lock the leader out, it could otherwise repair none of them, wherever it runs.
     let opens = facts
         .update()
         .is_some_and(|update| update.risks.opens_to_pods);
-    let stopped = others
-        .find(|other| may_run(other) && !is_running(other) && !(opens && is_locked_out(other)));
-    stopped.filter(|_| facts.is_control_plane())
+    facts.others.control_planes.iter().filter(move |other| {
+        facts.is_control_plane()
+            && may_run(other)
+            && !is_running(other)
+            && !(opens && is_locked_out(other))
+    })
 }
 
 /// Whether this control plane has been down for a while, and another one is down too. Both may need the change to recover, and would otherwise wait
