@@ -4,6 +4,7 @@ use super::process::Process;
 use super::turns::with_rollout;
 use super::writer::Writer;
 use crate::Next;
+use crate::last_change::{LastChange, has_failed_try};
 use crate::machines::{Facts, Report};
 use ichor_crds::TalosMachineStatus;
 use kube::ResourceExt as _;
@@ -15,7 +16,15 @@ pub async fn report(
     mut report: Report,
 ) -> anyhow::Result<Next> {
     report.status = with_trial_record(process, facts, report.status);
-    process.store_report(facts, report).await
+    let ends_failed_try =
+        has_failed_try(&facts.machine) && LastChange::decode(&report.status).tried.is_none();
+    let next = process.store_report(facts, report).await?;
+    // A worker that the failed try has held must decide again. Otherwise, it would seem unable to
+    // take its change, and a control plane would go first [order-by-harm].
+    if ends_failed_try {
+        process.memory().begin_epoch();
+    }
+    Ok(next)
 }
 
 /// Adds the state of the machine's trial to a status, so that the next leader can resume the

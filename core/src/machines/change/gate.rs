@@ -10,6 +10,7 @@ use super::reboot::next_hash;
 use super::text::{REVERT, describe, try_again};
 use super::tries::running_hash;
 use super::verdict::{has_staged_edit, is_broken, judged_state};
+use crate::MachineExt as _;
 use crate::config::configuration::{Rendered, Update};
 use crate::last_change::{
     ChangeState, Content, Failure, LastChange, Release, Stated, failed_patches, has_failed_try,
@@ -17,7 +18,7 @@ use crate::last_change::{
 };
 use crate::machines::hold::Hold;
 use crate::machines::{Comparison, Facts, Settings};
-use crate::talos::membership::{is_ready, is_silent};
+use crate::talos::membership::{is_configured, is_ready, is_running, is_silent};
 use ichor_crds::conditions::machine as reason;
 use ichor_crds::{RiskyChange, TalosMachine, TalosMachineStatus};
 
@@ -89,9 +90,23 @@ pub(crate) fn first_configuration_hold(facts: &Facts, settings: &Settings) -> Op
     let blocker = find_blocker(
         &facts.machine,
         &Delivery::First(facts.rendered()?),
-        unsettled_others(facts).chain(own),
+        unsettled_others(facts)
+            .filter(|other| !cannot_try_again(other, facts))
+            .chain(own),
     )?;
     Some(hold_for(facts, blocker, settings))
+}
+
+/// Whether a person has accepted the failed try of a control plane, which cannot repeat it because
+/// another control plane is stopped. A new machine would wait for that try without an end, although
+/// it may be the replacement of the stopped one.
+fn cannot_try_again(other: &TalosMachine, facts: &Facts) -> bool {
+    ChangeState::of(other) == ChangeState::Released(Release::Accepted)
+        && has_failed_try(other)
+        && other.is_control_plane()
+        && facts.others.control_planes.iter().any(|third| {
+            third.metadata.name != other.metadata.name && is_configured(third) && !is_running(third)
+        })
 }
 
 /// Returns why an operation must not reboot a machine: it has staged a failed change, or its status
