@@ -1,10 +1,10 @@
 //! The API server of the simulation, and the stores that follow it.
 
+use super::scenario::Fault;
 use super::world::World;
 use crate::last_change::ChangeState;
 use crate::last_change::is_trying;
 use crate::machines::Stored;
-use crate::machines::tests::stored;
 use ichor_crds::{TalosMachine, TalosMachineStatus, TalosOperation};
 
 /// The record of a call whose outcome is not stored yet.
@@ -22,11 +22,7 @@ impl World {
             let machine = &self.machines[index];
             machine.stale.as_ref().unwrap_or(&machine.object)
         });
-        cached
-            .filter(|machine| selects(machine))
-            .cloned()
-            .map(stored)
-            .collect()
+        cached.filter(|machine| selects(machine)).cloned().collect()
     }
 
     pub fn visible_operations(&self, index: usize) -> &[TalosOperation] {
@@ -43,7 +39,10 @@ impl World {
         read: &TalosMachine,
         status: TalosMachineStatus,
     ) -> anyhow::Result<TalosMachine> {
-        anyhow::ensure!(!self.fault(10), "the record is not stored");
+        anyhow::ensure!(
+            !self.fault(Fault::Fails(index, self.serving), 10),
+            "the record is not stored"
+        );
         self.write(index, read, status)?;
         let wanted = self.wanted(index);
         let machine = &mut self.machines[index];
@@ -51,7 +50,7 @@ impl World {
         if is_trying(&machine.object) {
             machine.tried = wanted;
         }
-        Ok(machine.object.clone())
+        Ok(TalosMachine::clone(&machine.object))
     }
 
     pub fn store_report(
@@ -60,7 +59,10 @@ impl World {
         read: &TalosMachine,
         status: TalosMachineStatus,
     ) -> anyhow::Result<()> {
-        anyhow::ensure!(!self.fault(60), "the status is not stored");
+        anyhow::ensure!(
+            !self.fault(Fault::Fails(index, self.serving), 60),
+            "the status is not stored"
+        );
         self.write(index, read, status)?;
         self.machines[index].open_record = None;
         Ok(())
@@ -89,7 +91,7 @@ impl World {
         read: &TalosMachine,
         status: TalosMachineStatus,
     ) -> anyhow::Result<()> {
-        let is_late = self.fault(15);
+        let is_late = self.fault(Fault::Stale(index, self.serving), 15);
         anyhow::ensure!(
             read.status == self.machines[index].object.status,
             "a conflict"
@@ -102,11 +104,10 @@ impl World {
             machine.recent.clear();
         }
         if is_late && machine.stale.is_none() && machine.object.status.as_ref() != Some(&status) {
-            self.log.push(format!("{:?} stale {index}", self.elapsed));
             machine.stale = Some(machine.object.clone());
         }
         let was_staged = ChangeState::of(&machine.object) == ChangeState::Staged;
-        machine.object.status = Some(status);
+        machine.set_status(Some(status));
         let blames_power_off =
             machine.is_off && was_staged && ChangeState::of(&machine.object) != ChangeState::Staged;
         let is_explained = !is_undone || machine.is_disturbed;

@@ -1,6 +1,7 @@
 //! What the machines of the simulation respond to their reconciler.
 
 use super::api_server::OpenRecord;
+use super::scenario::Fault;
 use super::world::World;
 use crate::config::configuration::Rendered;
 use crate::machine_reconciler::Unread;
@@ -17,9 +18,8 @@ impl World {
 
     /// Whether a read for a machine fails, which it does once in so many times.
     pub fn fails_read(&mut self, index: usize, times: usize) -> bool {
-        let fails = self.fault(times);
+        let fails = self.fault(Fault::Fails(index, self.serving), times);
         if fails {
-            self.note(&format!("a read for {index} fails"));
             self.machines[index].passable_at = Some(self.elapsed);
         }
         fails
@@ -88,7 +88,7 @@ impl World {
         let wanted = self.wanted(index);
         self.check_spread(index, wanted, "first configuration");
         let machine = &mut self.machines[index];
-        machine.object.status = Some(status);
+        machine.set_status(Some(status));
         machine.is_installed = true;
         machine.saved = wanted;
         self.boot(index, false);
@@ -143,8 +143,7 @@ impl World {
             self.activate(index, wanted, false);
             self.machines[index].rollback = rollback;
         }
-        if self.fault(60) {
-            self.note(&format!("no answer from {index}"));
+        if self.fault(Fault::NoResponse(index), 60) {
             return Answer::Unknown;
         }
         Answer::Accepted

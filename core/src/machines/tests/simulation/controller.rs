@@ -1,5 +1,6 @@
 //! Connects the reconciler of machines to the world of the simulation. Before each request, other reconciles may run.
 
+use super::scenario::Fault;
 use super::world::FROM_GIT;
 use super::world::World;
 use crate::config::configuration::Rendered;
@@ -47,7 +48,7 @@ impl<'a, 'w> Controller<'a, 'w> {
     }
 
     /// Returns the world after the schedule could run something else. A killed process never gets past this.
-    async fn request(&self, name: &str) -> MutexGuard<'a, &'w mut World> {
+    async fn request(&self, name: &'static str) -> MutexGuard<'a, &'w mut World> {
         let mut has_waited = false;
         std::future::poll_fn(|_| {
             if std::mem::replace(&mut has_waited, true) {
@@ -58,13 +59,14 @@ impl<'a, 'w> Controller<'a, 'w> {
         })
         .await;
         let mut world = self.world();
+        world.serving = name;
         world.trace(name, self.index);
         world
     }
 
     async fn read_talos(
         &self,
-        name: &str,
+        name: &'static str,
         boot: u32,
     ) -> Result<MutexGuard<'a, &'w mut World>, Unread> {
         let mut world = self.request(name).await;
@@ -72,7 +74,7 @@ impl<'a, 'w> Controller<'a, 'w> {
         Ok(world)
     }
 
-    async fn read_api(&self, name: &str) -> anyhow::Result<MutexGuard<'a, &'w mut World>> {
+    async fn read_api(&self, name: &'static str) -> anyhow::Result<MutexGuard<'a, &'w mut World>> {
         let mut world = self.request(name).await;
         anyhow::ensure!(!world.fails_read(self.index, 60), "no API server");
         Ok(world)
@@ -144,7 +146,9 @@ impl Process for Controller<'_, '_> {
 
     fn declared(&self, _: &str) -> Count {
         // A tool may delete its patches, and create them again.
-        if self.world().fails_read(self.index, 60) {
+        let mut world = self.world();
+        world.serving = "declared";
+        if world.fails_read(self.index, 60) {
             Count::default()
         } else {
             FROM_GIT
@@ -152,7 +156,9 @@ impl Process for Controller<'_, '_> {
     }
 
     fn edits_end_in(&self, _: &str, _: Instant) -> Option<Duration> {
-        self.world().fault(30).then_some(Duration::ZERO)
+        self.world()
+            .fault(Fault::MoreEdits(self.index), 30)
+            .then_some(Duration::ZERO)
     }
 
     fn bootstrap_age(&self, _: &TalosCluster) -> Duration {
@@ -330,7 +336,7 @@ impl Reader for Controller<'_, '_> {
 
     async fn live_machine(&self, _: &str) -> anyhow::Result<Option<Parsed<TalosMachine>>> {
         let world = self.read_api("live_machine").await?;
-        Ok(Some(world.machines[self.index].object.clone().into()))
+        Ok(Some(Parsed::clone(&world.machines[self.index].object)))
     }
 
     async fn live_cluster(&self, _: &str) -> anyhow::Result<Option<Parsed<TalosCluster>>> {
@@ -352,7 +358,10 @@ impl Reader for Controller<'_, '_> {
     }
 
     async fn are_sources_current(&self, _: &str) -> anyhow::Result<bool> {
-        Ok(!self.read_api("are_sources_current").await?.fault(30))
+        Ok(!self
+            .read_api("are_sources_current")
+            .await?
+            .fault(Fault::OldSources(self.index), 30))
     }
 }
 

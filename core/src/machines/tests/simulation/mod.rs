@@ -2,13 +2,15 @@
 //!
 //! `world` has the machines, and knows by itself which change has broken which one. `schedule` runs the real reconciler of machines on it,
 //! and `operations` calls the decisions of operations. `ICHOR_SEEDS=0..10000` selects other schedules than the usual ones,
-//! and `ICHOR_DIGESTS` names a file for the digest of each one.
+//! and `ICHOR_DIGESTS` names a file for the digest of each one. `regressions` has explicit scenarios.
 
 mod api_server;
 mod calls;
 mod controller;
 mod operations;
 mod patches;
+mod regressions;
+mod scenario;
 mod schedule;
 mod talos;
 mod trace;
@@ -20,6 +22,7 @@ use patches::{Setting, Value};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Mutex;
+use trace::Trace;
 use world::{Event, World};
 
 const SEEDS: Range<u64> = 0..20;
@@ -71,7 +74,8 @@ fn play_all(seeds: Range<u64>) -> (BTreeMap<u64, Option<String>>, BTreeSet<Strin
             let share = seeds.clone().skip(first).step_by(threads);
             scope.spawn(|| {
                 for seed in share {
-                    let digest = std::panic::catch_unwind(|| play(seed)).ok();
+                    let digest =
+                        std::panic::catch_unwind(|| play(seed, Trace::if_requested())).ok();
                     digests.lock().expect("no panic").insert(seed, digest);
                 }
                 taken.lock().expect("no panic").extend(transitions::take());
@@ -86,39 +90,9 @@ fn play_all(seeds: Range<u64>) -> (BTreeMap<u64, Option<String>>, BTreeSet<Strin
 
 #[test]
 fn two_runs_of_a_seed_have_the_same_digest_and_other_seeds_do_not() {
-    let digest = play(2);
-    assert_eq!(play(2), digest);
-    assert_ne!(play(3), digest);
-}
-
-#[test]
-fn the_fault_of_a_try_that_locked_ichor_out_does_not_hide_that_of_the_next() {
-    play(2010);
-}
-
-#[test]
-fn a_machine_that_misses_its_second_reboot_keeps_its_change_from_the_next() {
-    play(2824);
-}
-
-#[test]
-fn a_bad_setting_that_returns_before_its_revert_is_proven_stays_held() {
-    play(7682);
-}
-
-#[test]
-fn an_edit_that_looks_undone_does_not_release_what_the_broken_machine_still_runs() {
-    play(9320);
-}
-
-#[test]
-fn a_staged_edit_that_kills_the_failed_machine_reaches_no_other() {
-    play(4116);
-}
-
-#[test]
-fn a_machine_that_has_recovered_holds_nothing_while_it_waits_for_a_reboot() {
-    play(9527);
+    let digest = play(2, Trace::new());
+    assert_eq!(play(2, Trace::new()), digest);
+    assert_ne!(play(3, Trace::new()), digest);
 }
 
 /// Returns a cluster whose first worker has booted a bad setting together with a label, and has staged an edit of that setting.
@@ -182,8 +156,9 @@ fn a_person_reboots_two_stuck_control_planes_into_their_correction() {
 }
 
 /// Runs the schedule of a seed, and returns its digest.
-fn play(seed: u64) -> String {
+fn play(seed: u64, trace: Trace) -> String {
     let mut world = World::new(seed);
+    world.trace = trace;
     world.has_faults = true;
     world.happen(Event::Rolling(world.seed.is_multiple_of(2)));
     for _ in 0..10 {

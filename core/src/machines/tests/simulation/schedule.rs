@@ -1,12 +1,14 @@
 //! Runs the reconciles of one round. With faults, they overlap, and the process may be killed between two requests.
 
+use super::api_server::OpenRecord;
 use super::controller::Controller;
+use super::scenario::Fault;
 use super::world::World;
 use crate::machine_reconciler::{self, SharedMemory};
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Waker};
 
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Work {
     Machine(usize),
     Operations,
@@ -36,22 +38,42 @@ impl World {
         );
     }
 
-    /// Does the work in a random order.
+    /// Whether the process dies now, which matters only around a call.
+    fn is_killed(&mut self) -> bool {
+        let kill = self
+            .machines
+            .iter()
+            .enumerate()
+            .find_map(|(index, machine)| {
+                Some(match machine.open_record? {
+                    OpenRecord::Unsent => Fault::KilledBeforeCall(index),
+                    OpenRecord::Sent | OpenRecord::SentRevert => Fault::KilledAfterCall(index),
+                })
+            });
+        kill.is_some_and(|kill| self.fault(kill, 60))
+    }
+
+    /// Does the work in the order of the scenario, or else in a random one.
     pub fn work(&mut self, mut queue: Vec<Work>) {
+        for first in self.fixed_order.unwrap_or_default().iter().rev() {
+            if let Some(position) = queue.iter().rposition(|work| work == first) {
+                queue[..=position].rotate_right(1);
+            }
+        }
         let shared = &Mutex::new(self);
         let mut running = Vec::new();
         while !queue.is_empty() || !running.is_empty() {
             let mut world = shared.lock().expect("no earlier panic");
             world.end_failures();
-            let is_in_call = world
-                .machines
-                .iter()
-                .any(|machine| machine.open_record.is_some());
-            if is_in_call && world.fault(60) {
+            if world.is_killed() {
                 running.clear();
                 world.restart();
-            } else if !queue.is_empty() && (running.is_empty() || world.fault(4)) {
-                match queue.swap_remove(world.random.below(queue.len())) {
+            } else if !queue.is_empty() && (running.is_empty() || world.fault(Fault::Overlap, 4)) {
+                let work = match world.fixed_order {
+                    Some(_) => queue.remove(0),
+                    None => queue.swap_remove(world.random.below(queue.len())),
+                };
+                match work {
                     Work::Operations => world.operate(),
                     Work::Machine(index) => {
                         let memory = Arc::clone(&world.memory);

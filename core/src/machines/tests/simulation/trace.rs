@@ -8,12 +8,23 @@ use serde::Serialize;
 use sha2::{Digest as _, Sha256};
 
 /// The hash of all calls, status writes and Events so far.
-#[derive(Default)]
-pub struct Trace(Sha256);
+pub struct Trace(Option<Sha256>);
 
 impl Trace {
+    /// Hashes nothing, which saves the time to serialise each status.
+    pub const OFF: Self = Self(None);
+
+    pub fn new() -> Self {
+        Self(Some(Sha256::new()))
+    }
+
+    /// Returns a trace that is off unless `ICHOR_DIGESTS` asks for the digests.
+    pub fn if_requested() -> Self {
+        std::env::var_os("ICHOR_DIGESTS").map_or(Self::OFF, |_| Self::new())
+    }
+
     pub fn digest(self) -> String {
-        let bytes = self.0.finalize();
+        let bytes = self.0.unwrap_or_default().finalize();
         bytes
             .iter()
             .fold(String::new(), |text, byte| format!("{text}{byte:02x}"))
@@ -23,8 +34,9 @@ impl Trace {
 impl World {
     /// Adds an action to the digest. The value is serialised, so that a renamed internal type changes nothing.
     pub fn trace(&mut self, action: &str, value: impl Serialize) {
-        let entry = serde_json::to_vec(&(self.elapsed, action, value)).expect("JSON");
-        self.trace.0.update(entry);
+        if let Some(hash) = &mut self.trace.0 {
+            hash.update(serde_json::to_vec(&(self.elapsed, action, value)).expect("JSON"));
+        }
     }
 
     /// Adds the status that a machine is about to get, and the Events that the controller publishes for it.

@@ -4,6 +4,7 @@ use super::api_server::OpenRecord;
 use super::controller::LIMITS;
 use super::operations::is_working;
 use super::patches::{Part, Patches, Setting, Value};
+use super::scenario::Fault;
 use super::schedule::Work;
 use super::talos::KubeletController;
 use super::trace::Trace;
@@ -11,13 +12,14 @@ use crate::common::seeded_tests::Random;
 use crate::git::pruned;
 use crate::last_change::{self, ChangeState, has_failed_try};
 use crate::machine_reconciler::SharedMemory;
-use crate::machines::is_powered_off;
-use crate::machines::tests::{cluster, configured, machine, now, ready};
+use crate::machines::tests::{cluster, configured, machine, now, ready, stored};
+use crate::machines::{Stored, is_powered_off};
 use crate::operations::reboot_policy::is_policy_reboot;
 use crate::talos::controllers::{self, Failed, KUBELET_SERVICE, Purpose};
 use crate::talos::membership::{has_joined, is_running};
 use ichor_crds::{
-    Acceptance, RebootPolicy, RiskyChange, TalosCluster, TalosMachine, TalosOperation,
+    Acceptance, RebootPolicy, RiskyChange, TalosCluster, TalosMachine, TalosMachineStatus,
+    TalosOperation,
 };
 use k8s_openapi::jiff::Timestamp;
 use std::collections::BTreeSet;
@@ -67,9 +69,9 @@ pub enum Event {
 
 #[allow(clippy::struct_excessive_bools, reason = "they are independent")]
 pub struct Machine {
-    pub object: TalosMachine,
+    pub object: Stored,
     /// What the store of the controller shows, while it lacks the last write.
-    pub stale: Option<TalosMachine>,
+    pub stale: Option<Stored>,
     /// When Talos ends its try, and what it runs then.
     pub rollback: Option<(Duration, Patches)>,
     /// What its last try had, even if the call was lost.
@@ -105,6 +107,14 @@ pub struct Machine {
 }
 
 impl Machine {
+    pub fn set_status(&mut self, status: Option<TalosMachineStatus>) {
+        self.object = stored(TalosMachine {
+            metadata: self.object.metadata.clone(),
+            spec: self.object.spec.clone(),
+            status,
+        });
+    }
+
     pub fn is_silent(&self) -> bool {
         self.is_off || self.runs.kill()
     }
@@ -151,7 +161,14 @@ pub struct World {
     pub random: Random,
     pub start: Instant,
     pub elapsed: Duration,
+    /// Whether faults happen at random.
     pub has_faults: bool,
+    /// The faults of a scenario that have yet to happen.
+    pub injected: Vec<Fault>,
+    /// The work with which each round of a scenario begins. `None` if the seed chooses the order.
+    pub fixed_order: Option<&'static [Work]>,
+    /// The name of the request that is being served.
+    pub serving: &'static str,
     pub only_workers: bool,
     pub blocked_drain: Option<usize>,
     /// Whether changes and operations look at each other [one-control-plane-at-a-time].
@@ -183,6 +200,9 @@ impl World {
             start: Instant::now(),
             elapsed: Duration::ZERO,
             has_faults: false,
+            injected: Vec::new(),
+            fixed_order: None,
+            serving: "",
             looks_beside: true,
             blocked_drain: None,
             script: Random::new(!seed),
@@ -197,7 +217,7 @@ impl World {
             sent: Vec::new(),
             memory: Arc::default(),
             log: Vec::new(),
-            trace: Trace::default(),
+            trace: Trace::OFF,
         };
         pruned::report(
             world.cluster.status.get_or_insert_default(),
@@ -209,7 +229,7 @@ impl World {
         for index in 0..5 {
             world.add_machine(if index < 3 { CONTROL_PLANE } else { "worker" });
             world.machines[index].is_installed = true;
-            world.machines[index].object.status = configured(LIMITS.overdue, Some("node"));
+            world.machines[index].set_status(configured(LIMITS.overdue, Some("node")));
         }
         world.run(1);
         world
@@ -218,7 +238,7 @@ impl World {
     fn add_machine(&mut self, role: &'static str) {
         let number = u8::try_from(self.machines.len()).expect("a small cluster");
         self.machines.push(Machine {
-            object: machine(number + 1, role),
+            object: stored(machine(number + 1, role)),
             role,
             exists: true,
             is_installed: false,
@@ -249,9 +269,19 @@ impl World {
         now() + self.elapsed
     }
 
-    /// Whether a fault happens, which it does once in so many times.
-    pub fn fault(&mut self, times: usize) -> bool {
-        self.has_faults && self.random.below(times) == 0
+    /// Whether a fault happens, because it is injected, or at random once in so many times.
+    pub fn fault(&mut self, fault: Fault, times: usize) -> bool {
+        let happens = match self.injected.iter().position(|next| *next == fault) {
+            Some(position) => {
+                self.injected.remove(position);
+                true
+            }
+            None => self.has_faults && self.random.below(times) == 0,
+        };
+        if happens && fault != Fault::Overlap {
+            self.note(&format!("{fault:?}"));
+        }
+        happens
     }
 
     pub fn note(&mut self, text: &str) {
@@ -278,7 +308,8 @@ impl World {
     }
 
     pub fn objects(&self) -> impl Iterator<Item = &TalosMachine> {
-        self.existing().map(|index| &self.machines[index].object)
+        self.existing()
+            .map(|index| self.machines[index].object.object())
     }
 
     pub fn broken(&self) -> Vec<usize> {
@@ -368,7 +399,8 @@ impl World {
             Event::Edit(..) | Event::Commit(..) | Event::Pause(_) | Event::Rolling(_)
         ) {
             self.edits += 1;
-            let is_in_secret = matches!(event, Event::Edit(..)) && self.fault(4);
+            let is_in_secret =
+                matches!(event, Event::Edit(..)) && self.fault(Fault::EditInSecret, 4);
             if !is_in_secret {
                 self.report_edits();
             }
@@ -416,7 +448,7 @@ impl World {
         }
     }
 
-    /// Reconciles all machines and operations in a random order, so many times.
+    /// Reconciles all machines and operations so many times.
     pub fn run(&mut self, rounds: usize) {
         for _ in 0..rounds {
             self.elapsed += ROUND;
@@ -610,7 +642,10 @@ impl World {
             (Setting::Link, 2),
         ] {
             if self.patches.0[setting as usize].is_bad() {
-                let value = values[self.script.below(choices)];
+                let value = match self.fixed_order {
+                    Some(_) => Value::Absent,
+                    None => values[self.script.below(choices)],
+                };
                 self.happen(Event::Edit(setting, value));
             }
         }
@@ -675,7 +710,7 @@ impl World {
     /// Whether a machine is out of service until such a reboot.
     fn stays_sick(&self, index: usize) -> bool {
         let machine = &self.machines[index];
-        machine.is_sick() && !is_running(&machine.object) && self.awaits_drain(index)
+        machine.runs.harm() && !is_running(&machine.object) && self.awaits_drain(index)
     }
 
     /// Whether a working machine waits for a link that another one has staged after a failed try, and cannot boot because of its drain.

@@ -1,0 +1,282 @@
+//! Scenarios that random schedules have found. Each one breaks a requirement of the world if the
+//! rule in its name is missing.
+
+use super::patches::Setting::{Env, Label, Link, Name, Sysctl};
+use super::patches::Value::{Absent, Good, Kills, Sickens, Stalls, Unusable};
+use super::scenario::Fault::{
+    EditInSecret, Fails, KilledBeforeCall, MoreEdits, NoResponse, OldSources, Stale,
+};
+use super::scenario::Step::{Do, First, Inject, OnlyWorkers, Run};
+use super::scenario::play;
+use super::schedule::Work::{Machine, Operations};
+use super::world::Event::{
+    AddMachine, BlockDrain, Commit, Edit, PowerOff, Reboot, Remove, Repair, Rolling, Upgrade,
+};
+
+#[test]
+fn the_fault_of_a_try_that_locked_ichor_out_does_not_hide_that_of_the_next() {
+    play(&[
+        Do(Edit(Link, Kills)),
+        First(&[Machine(4)]),
+        Do(Edit(Sysctl, Unusable)),
+        Run(1),
+        Do(Remove),
+        Run(5),
+        Do(Edit(Link, Good)),
+        Run(3),
+        Inject(MoreEdits(3)),
+        Run(3),
+    ]);
+}
+
+#[test]
+fn a_machine_that_misses_its_second_reboot_keeps_its_change_from_the_next() {
+    play(&[
+        OnlyWorkers,
+        Do(Rolling(true)),
+        Do(Edit(Env, Kills)),
+        Run(1),
+        Do(Edit(Sysctl, Unusable)),
+        Run(1),
+        Do(Edit(Env, Stalls)),
+        Run(2),
+        Do(Edit(Env, Sickens)),
+        First(&[Operations]),
+        Run(1),
+        Do(Commit(Sysctl, Unusable)),
+        Inject(OldSources(3)),
+        Run(10),
+    ]);
+}
+
+#[test]
+fn a_bad_setting_that_returns_before_its_revert_is_proven_stays_held() {
+    play(&[
+        Do(Commit(Sysctl, Unusable)),
+        Run(4),
+        Do(Edit(Sysctl, Absent)),
+        Run(1),
+        Do(Edit(Sysctl, Unusable)),
+        Run(3),
+        Do(Edit(Env, Kills)),
+        Run(1),
+        Do(Repair),
+        Run(3),
+    ]);
+}
+
+#[test]
+fn an_edit_that_looks_undone_does_not_release_what_the_broken_machine_still_runs() {
+    play(&[
+        Do(Rolling(true)),
+        Do(Edit(Sysctl, Kills)),
+        Do(Edit(Env, Good)),
+        Run(2),
+        Do(Edit(Env, Stalls)),
+        Run(3),
+        Do(Commit(Sysctl, Unusable)),
+        Run(14),
+        Do(Commit(Sysctl, Good)),
+        Inject(NoResponse(3)),
+        Run(1),
+        Do(Commit(Sysctl, Good)),
+        Run(1),
+    ]);
+}
+
+#[test]
+fn a_staged_edit_that_kills_the_failed_machine_reaches_no_other() {
+    play(&[
+        Do(Rolling(true)),
+        Do(Edit(Label, Good)),
+        Run(1),
+        Do(Edit(Env, Stalls)),
+        Run(8),
+        Do(Edit(Env, Kills)),
+        Run(1),
+        Do(Repair),
+        Run(8),
+    ]);
+}
+
+#[test]
+fn a_machine_that_has_recovered_holds_nothing_while_it_waits_for_a_reboot() {
+    play(&[
+        Do(BlockDrain(4)),
+        Do(Commit(Sysctl, Good)),
+        Do(PowerOff(4)),
+        Run(2),
+        Do(Commit(Env, Kills)),
+        Do(Reboot(4)),
+        Do(Edit(Env, Good)),
+    ]);
+}
+
+#[test]
+fn an_older_change_is_not_blamed_for_what_a_recovering_machine_boots() {
+    play(&[
+        Do(Rolling(true)),
+        Do(Edit(Label, Good)),
+        Run(1),
+        Do(Edit(Env, Stalls)),
+        Run(8),
+        Do(Edit(Env, Absent)),
+        Run(2),
+        Do(Edit(Env, Sickens)),
+        Run(8),
+    ]);
+}
+
+#[test]
+fn what_a_lost_machine_boots_right_after_its_repair_stays_held() {
+    play(&[
+        Do(Rolling(true)),
+        Do(Commit(Env, Kills)),
+        Run(5),
+        Do(Edit(Env, Sickens)),
+        Run(3),
+        Do(Edit(Name, Sickens)),
+        Run(1),
+        Do(Repair),
+        Run(2),
+        Do(Repair),
+        Run(7),
+        Do(Edit(Env, Good)),
+        Run(1),
+    ]);
+}
+
+#[test]
+fn a_dropped_change_does_not_look_undone_if_the_report_is_lost() {
+    play(&[
+        Do(Commit(Env, Sickens)),
+        Run(1),
+        Do(Reboot(3)),
+        Do(Repair),
+        Run(2),
+        Do(Edit(Env, Absent)),
+        Inject(Fails(0, "store_report")),
+        Do(Upgrade),
+        Run(5),
+    ]);
+}
+
+#[test]
+fn a_stale_store_does_not_drop_a_staged_correction() {
+    play(&[
+        Do(Upgrade),
+        Run(1),
+        Do(Edit(Env, Stalls)),
+        Run(5),
+        Do(Repair),
+        Run(1),
+        Do(Edit(Env, Good)),
+        Inject(Stale(2, "store_record")),
+        First(&[Operations, Operations, Operations]),
+        Run(1),
+        Inject(Fails(2, "dry_run")),
+        First(&[Operations]),
+        Run(3),
+    ]);
+}
+
+#[test]
+fn the_reboot_policy_leaves_a_machine_that_waits_for_a_stuck_control_plane() {
+    play(&[
+        Do(Rolling(true)),
+        Do(Edit(Env, Stalls)),
+        Run(2),
+        Do(Edit(Env, Kills)),
+        Run(4),
+        Do(Upgrade),
+        Run(3),
+        Do(Repair),
+        Run(4),
+        Do(Edit(Env, Good)),
+    ]);
+}
+
+#[test]
+fn the_reboot_policy_leaves_a_failed_worker_that_is_powered_off() {
+    play(&[
+        OnlyWorkers,
+        Do(Rolling(true)),
+        Do(Edit(Env, Sickens)),
+        Run(7),
+        Do(Edit(Env, Kills)),
+        First(&[Operations, Operations, Operations]),
+        Run(1),
+        Do(PowerOff(3)),
+        First(&[]),
+        Do(Edit(Env, Good)),
+    ]);
+}
+
+#[test]
+fn two_broken_control_planes_boot_their_revert_while_etcd_works() {
+    play(&[
+        Do(Rolling(true)),
+        Do(Edit(Env, Sickens)),
+        Run(2),
+        Do(Edit(Sysctl, Unusable)),
+        Do(Reboot(2)),
+        Run(9),
+        Inject(Fails(0, "controller_log")),
+        Run(2),
+    ]);
+}
+
+#[test]
+fn an_accepted_try_that_cannot_be_repeated_holds_no_new_machine() {
+    play(&[
+        Do(Rolling(true)),
+        Do(Edit(Link, Good)),
+        Run(2),
+        Inject(KilledBeforeCall(0)),
+        Run(14),
+        Do(Edit(Env, Kills)),
+        Run(1),
+        Do(AddMachine),
+        Run(1),
+    ]);
+}
+
+#[test]
+fn a_confirmed_try_does_not_make_a_sick_machine_look_ready() {
+    play(&[
+        Do(Rolling(true)),
+        Do(Edit(Link, Good)),
+        First(&[Machine(4)]),
+        Run(2),
+        First(&[Operations, Machine(4)]),
+        Run(1),
+        Do(Edit(Env, Sickens)),
+        Run(3),
+        Inject(EditInSecret),
+        Do(Edit(Link, Absent)),
+        Run(1),
+        Inject(Stale(4, "store_report")),
+        Run(6),
+    ]);
+}
+
+#[test]
+fn a_worker_goes_first_after_a_failed_try_has_held_it() {
+    play(&[
+        Do(Rolling(true)),
+        Do(Edit(Env, Stalls)),
+        Run(2),
+        Do(Edit(Link, Kills)),
+        Run(1),
+        Do(Repair),
+        Run(1),
+        Do(Edit(Env, Absent)),
+        Run(2),
+        Do(PowerOff(3)),
+        Run(2),
+        First(&[Machine(4)]),
+        Run(3),
+        Do(Edit(Link, Good)),
+        Run(1),
+    ]);
+}

@@ -1,0 +1,65 @@
+//! Plays an explicit list of events and faults. Nothing in it is random, so a scenario keeps its
+//! meaning when the simulation learns another kind of event.
+
+use super::schedule::Work;
+use super::world::{Event, World};
+
+/// One line of a scenario. Machines 0 to 2 are the control planes, and 3 and 4 are the workers.
+#[derive(Clone, Copy, Debug)]
+pub enum Step {
+    /// The patches select only the workers.
+    OnlyWorkers,
+    Do(Event),
+    /// This fault happens at its next opportunity.
+    Inject(Fault),
+    /// From now on, each round begins with this work. The other machines follow by their indexes,
+    /// and the operations come last.
+    First(&'static [Work]),
+    /// This many rounds pass.
+    Run(usize),
+}
+
+/// A mishap of the controller. The number is the index of the machine that is being reconciled, and
+/// the string is the name of a request in `controller`.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Fault {
+    /// The request fails, and has no effect.
+    Fails(usize, &'static str),
+    /// The store lacks this write until the next reconcile of the machine has begun.
+    Stale(usize, &'static str),
+    /// Talos takes a configuration, but its response is lost.
+    NoResponse(usize),
+    /// The process dies between the record of a change and its call.
+    KilledBeforeCall(usize),
+    /// The process dies between a call and its report.
+    KilledAfterCall(usize),
+    /// A commit seems to be incomplete.
+    MoreEdits(usize),
+    /// The stores lack an edit that the API server has.
+    OldSources(usize),
+    /// An edit is in a Secret, so the stores learn of it one round later.
+    EditInSecret,
+    /// Other work begins during a reconcile.
+    Overlap,
+}
+
+/// Plays the steps. Then it reverts all bad settings, and requires that this gets through.
+pub fn play(steps: &[Step]) {
+    let mut world = World::new(0);
+    world.fixed_order = Some(&[]);
+    for step in steps {
+        match *step {
+            Step::OnlyWorkers => world.only_workers = true,
+            Step::Do(event) => world.happen(event),
+            Step::Inject(fault) => world.injected.push(fault),
+            Step::First(work) => world.fixed_order = Some(work),
+            Step::Run(rounds) => world.run(rounds),
+        }
+    }
+    world.require(
+        world.injected.is_empty(),
+        &format!("these faults have not happened: {:?}", world.injected),
+    );
+
+    world.correct_everything();
+}
