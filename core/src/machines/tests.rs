@@ -52,7 +52,7 @@ use kube::ResourceExt;
 use serde_json::json;
 use std::sync::Arc;
 
-const SETTINGS: Settings = Settings {
+pub(super) const SETTINGS: Settings = Settings {
     recheck: Duration::from_secs(30),
     watch: Duration::from_secs(5),
     probe: Duration::from_mins(2),

@@ -1,9 +1,12 @@
 //! Tests that each transition of a change is reached and documented.
 
 use super::gate::{judged, lost, sick, silent};
+use super::tries::BLOCK;
 use super::undone::{changed, sent, undone};
 use super::upkeep::{ENV, SYSCTL, joined, member, spec, upkeep};
 use super::*;
+use crate::last_change::{ChangeState, LastChange};
+use crate::machines::change::verdict::judged_state;
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::fmt::Debug;
@@ -28,26 +31,43 @@ pub(super) fn take() -> BTreeSet<String> {
 /// Returns the variants of both enums, in the order of the source.
 pub(super) fn in_code() -> Vec<&'static str> {
     [
-        (include_str!("../change/judge.rs"), "enum ReadTransition {"),
-        (include_str!("../change/send.rs"), "enum SendTransition {"),
+        variants(include_str!("../change/judge.rs"), "ReadTransition"),
+        variants(include_str!("../change/send.rs"), "SendTransition"),
     ]
-    .into_iter()
-    .flat_map(|(source, start)| {
-        let (_, body) = source.split_once(start).expect("the enum");
-        body.lines().take_while(|line| *line != "}")
-    })
-    .filter(|line| !line.contains("///"))
-    .filter_map(|line| line.trim().strip_suffix(','))
-    .collect()
+    .concat()
+}
+
+/// Returns the variants of the enum with this name.
+pub(in crate::machines) fn variants(source: &'static str, name: &str) -> Vec<&'static str> {
+    let (_, body) = source
+        .split_once(&format!("enum {name} {{"))
+        .expect("the enum");
+    body.lines()
+        .take_while(|line| *line != "}")
+        .filter(|line| !line.contains("///"))
+        .filter_map(|line| line.trim().strip_suffix(','))
+        .collect()
+}
+
+/// Returns the first and the last cell of each row under a heading of the page about changes.
+pub(in crate::machines) fn documented(heading: &str) -> Vec<(&'static str, &'static str)> {
+    let page = include_str!("../../../../docs/development/changes.md");
+    let (_, section) = page.split_once(heading).expect("the heading");
+    section
+        .lines()
+        .take_while(|line| !line.starts_with("## "))
+        .filter_map(|line| {
+            let (name, rest) = line.strip_prefix("| `")?.split_once('`')?;
+            Some((name, rest.strip_suffix(" |")?.rsplit_once("| ")?.1))
+        })
+        .collect()
 }
 
 #[test]
 fn the_page_about_changes_lists_the_transitions_of_the_code() {
-    let page = include_str!("../../../../docs/development/changes.md");
-    let (_, tables) = page.split_once("## The transitions").expect("a heading");
-    let listed: Vec<&str> = tables
-        .lines()
-        .filter_map(|line| Some(line.strip_prefix("| `")?.split_once('`')?.0))
+    let listed: Vec<_> = documented("## The transitions")
+        .iter()
+        .map(|row| row.0)
         .collect();
     assert_eq!(listed, in_code());
 }
@@ -87,10 +107,16 @@ fn with_dropped_change() -> Facts {
     facts
 }
 
-#[test]
-fn each_transition_has_a_case() {
+/// Returns a case for each state to which a transition can lead.
+fn cases() -> Vec<(&'static str, Facts)> {
     let unhealthy = || judged(sick(changed(SYSCTL), SYSCTL, SYSCTL));
-    let cases = vec![
+    let beside_other_value =
+        |patch: &str| sick(unhealthy(), SYSCTL, &format!("{OTHER_VALUE}\n---\n{patch}"));
+    let mut confirmed = changed(BLOCK);
+    LastChange::edit(confirmed.status.get_or_insert_default(), |last| {
+        last.tried = None
+    });
+    vec![
         ("Unchanged", member(joined("worker"), "", "")),
         ("Proven", member(changed(SYSCTL), SYSCTL, SYSCTL)),
         ("Wiped", facts(changed(SYSCTL), in_maintenance(1))),
@@ -104,6 +130,9 @@ fn each_transition_has_a_case() {
         ("Corrected", silent(lost(SYSCTL), Some(""))),
         ("Accepted", with_try_again()),
         ("New", member(joined("worker"), "", SYSCTL)),
+        ("New", member(joined("worker"), "", BLOCK)),
+        ("New", member(joined("worker"), "", ENV)),
+        ("Revert", watched(member(confirmed, BLOCK, ""))),
         ("Revert", watched(member(changed(SYSCTL), SYSCTL, ""))),
         (
             "InRecovery",
@@ -111,21 +140,55 @@ fn each_transition_has_a_case() {
         ),
         ("BesideFailure", sick(unhealthy(), SYSCTL, WITH_LABEL)),
         ("Correction", sick(unhealthy(), SYSCTL, OTHER_VALUE)),
+        ("Correction", beside_other_value(BLOCK)),
+        ("Correction", beside_other_value(ENV)),
         ("RevertOfFailure", sick(unhealthy(), SYSCTL, "")),
         ("Discard", with_failed_staged_change()),
-    ];
-    assert_eq!(
-        cases.iter().map(|case| case.0).collect::<Vec<_>>(),
-        in_code()
-    );
-    let mut wrong = Vec::new();
-    for (transition, facts) in cases {
-        take();
-        plan(&facts);
-        let taken = take();
-        if !taken.contains(transition) {
-            wrong.push(format!("{transition}: {taken:?}"));
+    ]
+}
+
+/// Returns the state in the status that a reconcile stores at its end.
+fn stored_state(facts: &Facts) -> ChangeState {
+    let status = match plan(facts) {
+        Plan::Report(report) => report.status,
+        Plan::Apply(plan) => plan.report.status,
+        Plan::Confirm(plan) => plan.report.status,
+        other => panic!("{other:?}"),
+    };
+    LastChange::decode(&status).state()
+}
+
+#[test]
+fn each_transition_leads_to_the_states_that_the_page_lists() {
+    let cases = cases();
+    for (transition, listed) in documented("## The transitions") {
+        let mut reached = BTreeSet::new();
+        for (_, facts) in cases.iter().filter(|case| case.0 == transition) {
+            take();
+            let mut state = stored_state(facts);
+            let taken = take();
+            assert!(taken.contains(transition), "{transition}: {taken:?}");
+            // A call may follow the reading, so the stored state can be a later one.
+            if variants(include_str!("../change/judge.rs"), "ReadTransition").contains(&transition)
+            {
+                state = judged_state(facts, &SETTINGS);
+            }
+            reached.insert(match state {
+                _ if listed == "as before" && state == ChangeState::of(&facts.machine) => listed,
+                _ if listed == "as judged" && state == judged_state(facts, &SETTINGS) => listed,
+                ChangeState::Settled => "Settled",
+                ChangeState::Unanswered => "Unanswered",
+                ChangeState::Trying => "Trying",
+                ChangeState::Staged => "Staged",
+                ChangeState::Settling => "Settling",
+                ChangeState::Failed(_) => "Failed",
+                ChangeState::Released(_) => "Released",
+            });
         }
+        let listed: BTreeSet<_> = listed
+            .split(", ")
+            .flat_map(|states| states.split(" or "))
+            .collect();
+        assert_eq!(reached, listed, "{transition}");
     }
-    assert_eq!(wrong, [""; 0]);
 }

@@ -4,7 +4,8 @@ use super::upkeep::{SYSCTL, joined, member, outcome, spec, update, upkeep};
 use super::*;
 use ichor_crds::{Acceptance, NodeAddress, RiskyChange};
 
-const BLOCK: &str = "{apiVersion: v1alpha1, kind: NetworkDefaultActionConfig, ingress: block}";
+pub(super) const BLOCK: &str =
+    "{apiVersion: v1alpha1, kind: NetworkDefaultActionConfig, ingress: block}";
 const LATE: Duration = Duration::from_secs(130);
 
 fn rule(subnet: &str) -> String {

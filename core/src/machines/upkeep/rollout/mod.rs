@@ -5,6 +5,7 @@
 //! The statuses of the machines record which of them are changing, and which change caused a reboot. The number of machines that kept running is
 //! not recorded, so another process begins with a single machine again.
 
+mod outcome;
 mod trial;
 mod turn;
 mod waiting;
@@ -19,6 +20,7 @@ use crate::machines::{Facts, Outcome, Settings, Trial};
 use ichor_crds::{TalosMachine, TalosMachineStatus};
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
+use outcome::judge_trial;
 use std::collections::{BTreeMap, HashMap};
 use std::time::{Duration, Instant};
 use trial::Current;
@@ -189,7 +191,9 @@ impl Rollout {
         let Some(current) = self.current.get_mut(&name) else {
             return Trial::Passed;
         };
-        let trial = current.observe(facts, now, settings);
+        current.note_reading(facts, now, settings);
+        let trial_facts = current.trial_facts(facts, now);
+        let trial = judge_trial(&trial_facts, settings.settle).result(&trial_facts, settings);
         let was_judged = current.is_judged;
         current.is_judged = trial == Trial::Failed && current.has_verdict(facts);
         if current.is_judged && !was_judged {

@@ -1,15 +1,16 @@
 //! Tracks a changed machine until it has stayed ready for the settle time. Another process can resume from `status.trial`.
 
+use super::outcome::TrialFacts;
 use super::turn::Turn;
 use crate::common::time::{elapsed, truncate_to_seconds};
 use crate::last_change::{
     ChangeState, LastChange, has_failed_try, is_active, is_trying, reboot_record, trial_record,
     try_record, unproven_content,
 };
-use crate::machines::change::defects::{Usability, usability};
+use crate::machines::change::defects::{Usability, is_own_reading, usability};
 use crate::machines::change::reboot::{has_inherited_record, was_requested};
 use crate::machines::change::verdict::is_blamed;
-use crate::machines::{Facts, Settings, Trial, is_same, rules};
+use crate::machines::{Facts, Settings, is_same, rules};
 use crate::talos::controllers::Part;
 use crate::talos::health::Health;
 use ichor_crds::{TalosMachine, TrialRecord, TryRecord};
@@ -20,8 +21,6 @@ use std::time::{Duration, Instant};
 
 /// A reboot is attributed to a change only if the machine goes down within this time.
 const AT_ONCE: Duration = Duration::from_secs(15);
-/// Number of settle times in which the static Pods restart. The API server needs about a minute, and the other two then wait in a back-off.
-const STATIC_PODS_SETTLES: u32 = 4;
 
 /// A machine that is being changed.
 #[derive(Debug)]
@@ -142,12 +141,12 @@ impl Current {
     }
 
     /// Updates the trial with the latest reading.
-    pub(super) fn observe(&mut self, facts: &Facts, now: Instant, settings: &Settings) -> Trial {
+    pub(super) fn note_reading(&mut self, facts: &Facts, now: Instant, settings: &Settings) {
         // The trial begins with the confirmation of a tried change, and a reverted one proves nothing.
         (self.unseen_try).take_if(|sent| Some(&*sent) == try_record(&facts.machine));
         self.awaits_record &= !self.is_recorded(facts);
-        if self.unseen_try.is_some() || is_trying(&facts.machine) {
-            return Trial::Watched(settings.watch);
+        if self.has_open_try(facts) {
+            return;
         }
         self.may_be_unsent |= has_failed_try(&facts.machine);
         let is_stopping = has_inherited_record(facts) && was_requested(facts);
@@ -164,31 +163,28 @@ impl Current {
             self.boot = boot.cloned();
             self.ready_since = None;
         }
-        let usability = usability(facts);
-        let is_ready = usability == Usability::Usable
+        let is_ready = usability(facts) == Usability::Usable
             && seen.is_some_and(|seen| runs && self.is_as_before(&seen.health));
         self.ready_since = self.ready_since.or(Some(now)).filter(|_| is_ready);
+    }
+
+    /// Returns what `judge_trial` decides from. The trial must have noted this reading.
+    pub(super) fn trial_facts(&self, facts: &Facts, now: Instant) -> TrialFacts {
         let age = |at: Instant| now.saturating_duration_since(at);
-        match self.ready_since.map(age) {
-            Some(_) if self.awaits_record => Trial::Watched(settings.watch),
-            Some(ready) if ready >= settings.settle => Trial::Passed,
-            Some(_) if self.turn.alone => Trial::Watched(settings.watch),
-            // There may be thousands of workers, so they are not polled while they settle.
-            Some(ready) => Trial::Watched(settings.settle.saturating_sub(ready)),
-            None if usability == Usability::Unusable => Trial::Failed,
-            None if usability == Usability::Undecided => Trial::Watched(settings.watch),
-            // For example, the kubelet is restarting with its new settings.
-            None if age(self.last) < settings.settle && !self.may_be_unsent => {
-                Trial::Watched(settings.watch)
-            }
-            None if seen.is_some()
-                && restarts_static_pods(facts)
-                && age(self.last) < settings.settle * STATIC_PODS_SETTLES =>
-            {
-                Trial::Watched(settings.watch)
-            }
-            None => Trial::Failed,
+        TrialFacts {
+            has_open_try: self.has_open_try(facts),
+            ready_for: self.ready_since.map(age),
+            awaits_record: self.awaits_record,
+            usability: usability(facts),
+            age: age(self.last),
+            may_be_unsent: self.may_be_unsent,
+            restarts_static_pods: is_own_reading(facts) && restarts_static_pods(facts),
+            is_alone: self.turn.alone,
         }
+    }
+
+    fn has_open_try(&self, facts: &Facts) -> bool {
+        self.unseen_try.is_some() || is_trying(&facts.machine)
     }
 
     /// Whether the stored status has the verdict on this change, or needs none.
