@@ -26,7 +26,10 @@ pub(crate) fn record_reading(
     #[cfg(test)]
     crate::machines::tests::transitions::note(judgement.transition);
     LastChange::edit(status, |last| last.record = judgement.record);
-    judgement.transition.state_after(stored.state())
+    let state = judgement.transition.state_after(stored.state());
+    #[cfg(test)]
+    crate::machines::tests::transitions::check_stored(state, status);
+    state
 }
 
 /// Records an update in `accepted`, which is the status for after Talos's response. Returns the

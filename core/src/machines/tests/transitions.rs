@@ -5,7 +5,7 @@ use super::tries::BLOCK;
 use super::undone::{changed, sent, undone};
 use super::upkeep::{ENV, SYSCTL, joined, member, spec, upkeep};
 use super::*;
-use crate::last_change::{ChangeState, LastChange};
+use crate::last_change::{ChangeState, Failure, LastChange};
 use crate::machines::change::verdict::judged_state;
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -21,6 +21,27 @@ thread_local! {
 /// Notes a transition whose record goes into a status.
 pub(in crate::machines) fn note(transition: impl Debug) {
     TAKEN.with_borrow_mut(|taken| taken.insert(format!("{transition:?}")));
+}
+
+/// Requires that the status decodes to the state that `judge` has decided. This runs after each
+/// reading in all tests, including the simulation.
+pub(in crate::machines) fn check_stored(
+    judged: ChangeState,
+    status: &ichor_crds::TalosMachineStatus,
+) {
+    let stored = LastChange::decode(status);
+    // The one known difference: a change is staged beside the record of a failed try. `judge` sees
+    // that it awaits its boot, but the status decodes as undone, and so holds the other machines.
+    let is_staged_beside_failed_try = judged == ChangeState::Staged
+        && stored.tried.is_some()
+        && stored.state() == ChangeState::Failed(Failure::Undone);
+    if !is_staged_beside_failed_try {
+        assert_eq!(
+            stored.state(),
+            judged,
+            "the stored state is not the judged one"
+        );
+    }
 }
 
 /// Returns the transitions of this thread since the last call.
