@@ -27,7 +27,8 @@ use ichor_crds::{RebootRecord, TalosMachine, TalosMachineStatus, TrialRecord, Tr
 /// Everything that the status of a machine says about its last change.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct LastChange {
-    /// The change and its verdict. Only `judge` and `on_send` in `machines::change` alter it.
+    /// The change and its verdict. Only `judge` and `on_send` in `machines::change` alter it, and a
+    /// first configuration clears it.
     pub record: Record,
     /// What the change has broken on a machine that Talos still reports as ready.
     pub checks: Checks,

@@ -2,6 +2,7 @@
 
 use super::hold::{Hold, set_condition};
 use super::{Facts, Reading};
+use crate::MachineExt as _;
 use crate::talos::calls::Cause;
 use crate::talos::membership::node_of;
 use ichor_crds::TalosMachineStatus;
@@ -41,6 +42,6 @@ pub(super) fn manual_repair_hold(facts: &Facts, again: Duration) -> Option<Hold>
     let left = facts.leader.spares_repairs_for;
     let text = "the control plane was changed by hand, and Ichor or its API server has just returned. If that was a repair, correct the objects \
                 now, because Ichor undoes it in a few minutes";
-    (facts.is_control_plane() && !left.is_zero())
+    (facts.machine.is_control_plane() && !left.is_zero())
         .then(|| Hold::time(reason::NODE_DRIFTED, text, left.min(again)))
 }

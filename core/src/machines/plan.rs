@@ -1,6 +1,5 @@
 //! Turns the facts about a machine into one plan.
 
-use crate::machines::change::record::first_record;
 use crate::machines::change::tries;
 use crate::machines::facts::{Facts, Reading};
 use crate::machines::hold::Hold;
@@ -66,7 +65,6 @@ pub fn decide<M, C>(
             configuration.clone(),
             facts.machine.clone(),
             seen.boot().to_owned(),
-            first_record(facts, settings),
             facts.now,
         ))),
         (Connection::Running(to), Reading::Running(seen), _) => {

@@ -2,6 +2,7 @@
 
 use super::hold::{Hold, set_condition};
 use super::{Facts, Reading, Settings, is_same};
+use crate::MachineExt as _;
 use crate::last_change::staged_hash;
 use crate::talos::calls::Cause;
 use crate::talos::membership::{condition_of, is_in_maintenance, is_powered_off};
@@ -13,7 +14,7 @@ pub(super) fn is_off(facts: &Facts) -> bool {
     let is_expected = is_powered_off(&facts.machine)
         || (facts.requests.was_powered_off && !is_in_maintenance(&facts.machine));
     is_expected
-        && !facts.is_control_plane()
+        && !facts.machine.is_control_plane()
         && (is_absent(facts) || matches!(facts.reading, Reading::Nothing))
 }
 
@@ -78,7 +79,8 @@ pub(super) fn set_power_conditions(status: &mut TalosMachineStatus, facts: &Fact
         POWERED_OFF,
         off.as_deref().map(|text| (true, POWERED_OFF, text)),
     );
-    let is_held = facts.machine.has_upgrade_hold() && !facts.is_control_plane() && is_absent(facts);
+    let is_held =
+        facts.machine.has_upgrade_hold() && !facts.machine.is_control_plane() && is_absent(facts);
     let held =
         is_held.then_some("the machine is unreachable and has an upgradeHold, so upgrades skip it");
     set_condition(

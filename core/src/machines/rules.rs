@@ -1,6 +1,7 @@
 //! The rules that keep a machine from being ready, in the order in which they apply: approval, cluster, secrets, identity, versions, number
 //! of control planes, configuration, connection, and then the machine's next step. The reasons are those of record 0060.
 
+use crate::MachineExt as _;
 use crate::common::version::{Minor, too_old};
 use crate::config::encryption::{COMPLETE_BUNDLE, lacking};
 use crate::config::rotation::is_switching;
@@ -187,7 +188,7 @@ fn control_planes(facts: &Facts, settings: &Settings) -> Option<Hold> {
     /// The default of `spec.controlPlane.max`.
     const MAX: i32 = 3;
     facts.waiting()?;
-    if !facts.is_control_plane() || facts.requests.replaces {
+    if !facts.machine.is_control_plane() || facts.requests.replaces {
         return None;
     }
     let limit = facts.cluster.as_ref().ok()?.spec.control_plane.as_ref();
@@ -219,7 +220,7 @@ fn keys(facts: &Facts, settings: &Settings) -> Option<Hold> {
 
 /// `BundleDiffers`: a new control plane must read the Secrets and accept the tokens of each one that responds [keys-never-change].
 fn encryption(facts: &Facts, settings: &Settings) -> Option<Hold> {
-    if facts.waiting().is_none() || !facts.is_control_plane() {
+    if facts.waiting().is_none() || !facts.machine.is_control_plane() {
         return None;
     }
     let first = Config::parse(facts.rendered()?.text()).ok()?;
@@ -390,7 +391,7 @@ fn disk(facts: &Facts, settings: &Settings) -> Option<Hold> {
 fn turn(facts: &Facts, settings: &Settings) -> Option<Hold> {
     facts.waiting()?;
     let others = &facts.others.control_planes;
-    if !facts.is_control_plane() {
+    if !facts.machine.is_control_plane() {
         let waits = !others.iter().any(|other| is_running(other));
         let text = "no approved control plane of the cluster is running yet";
         return waits.then(|| Hold::time(reason::AWAITING_CONTROL_PLANE, text, settings.recheck));

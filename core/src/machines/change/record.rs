@@ -6,7 +6,7 @@ use super::judge::judge;
 use super::observation::Observation;
 use super::send::{Call, Mode, Sent, on_send};
 use crate::config::configuration::Update;
-use crate::last_change::{ChangeState, LastChange, Record};
+use crate::last_change::{ChangeState, LastChange};
 use crate::machines::{Facts, Settings};
 use ichor_crds::TalosMachineStatus;
 
@@ -72,11 +72,6 @@ pub(crate) fn record_unstaging(
         last.record = sent.after;
         last.unsafe_to_reboot = None;
     });
-}
-
-/// Returns the record of a machine that gets its first configuration.
-pub(crate) fn first_record(facts: &Facts, settings: &Settings) -> Record {
-    records_for_call(facts, Call::First, settings).after
 }
 
 fn records_for_call(facts: &Facts, call: Call<'_>, settings: &Settings) -> Sent {

@@ -17,8 +17,6 @@ use std::time::Duration;
 /// The configuration that a machine is about to get.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Call<'a> {
-    /// The first configuration, for a machine in maintenance mode.
-    First,
     /// The running configuration, sent again to replace the staged one.
     Unstage,
     /// A changed configuration.
@@ -57,7 +55,7 @@ pub(crate) enum SendTransition {
     Correction,
     /// The machine is broken, and the update only reverts its change. The record ends.
     RevertOfFailure,
-    /// The machine gets its first configuration, or drops the staged one. The record ends.
+    /// The machine drops its staged configuration. The record ends.
     Discard,
 }
 
@@ -83,7 +81,7 @@ pub(super) fn on_send(
 ) -> Sent {
     let (update, mode) = match call {
         Call::Update(update, mode) => (update, mode),
-        Call::First | Call::Unstage => {
+        Call::Unstage => {
             return Sent {
                 transition: SendTransition::Discard,
                 before: last.record.clone(),

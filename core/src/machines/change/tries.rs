@@ -127,7 +127,7 @@ pub(super) fn is_only_control_plane(facts: &Facts) -> bool {
         .control_planes
         .iter()
         .any(|other| has_joined(other));
-    facts.is_control_plane() && is_only && facts.cluster.as_ref().is_ok_and(runs_ichor)
+    facts.machine.is_control_plane() && is_only && facts.cluster.as_ref().is_ok_and(runs_ichor)
 }
 
 /// Returns the address to which the tried configuration moves the machine.

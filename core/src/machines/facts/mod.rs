@@ -21,8 +21,8 @@ use crate::talos::disks::Disk;
 use crate::talos::halt::Wait;
 use crate::talos::health::Health;
 use ichor_crds::{
-    Acceptance, Hardware, MachineIdentity, MachineOperationStatus, MachineRole, NodeAddress,
-    RebootPolicy, TalosCluster, TalosMachine, node_name,
+    Acceptance, Hardware, MachineIdentity, MachineOperationStatus, NodeAddress, RebootPolicy,
+    TalosCluster, TalosMachine, node_name,
 };
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
@@ -362,10 +362,6 @@ impl Facts {
     pub(super) fn identity(&self) -> Option<&MachineIdentity> {
         let waiting = self.waiting().map(|seen| &seen.identity);
         waiting.or_else(|| self.running().map(|seen| &seen.identity))
-    }
-
-    pub(super) fn is_control_plane(&self) -> bool {
-        self.machine.spec.role == Some(MachineRole::ControlPlane)
     }
 
     /// Returns the rendered configuration of the machine.

@@ -2,6 +2,7 @@
 //! [ask-the-api-server]. An unreachable server is a fault only if it has responded before, because
 //! a firewall may keep Ichor from a port that works.
 
+use crate::MachineExt as _;
 use crate::config::risks::change;
 use crate::machines::Settings;
 use crate::machines::change::acceptance::accept_command;
@@ -28,7 +29,7 @@ pub fn record_answers(status: &mut TalosMachineStatus, facts: &Facts) {
         // A new control plane must respond on the same port as the others. Without that
         // expectation, it would count as ready while its API server is still starting.
         Reading::Maintenance(_) => {
-            status.api_server_port = if facts.is_control_plane() {
+            status.api_server_port = if facts.machine.is_control_plane() {
                 facts
                     .others
                     .control_planes

@@ -1,6 +1,7 @@
 //! Decides when a control plane bootstraps etcd. A Bootstrap creates an etcd cluster without data, so each cluster gets only one, and none if it
 //! already has etcd. Talos may accept a Bootstrap and lose it. Then a person decides whether Ichor sends another one.
 
+use crate::MachineExt as _;
 use crate::cluster::deleted_restore;
 use crate::machines::Settings;
 use crate::machines::facts::identity::is_same;
@@ -291,7 +292,7 @@ fn peer_with_etcd(evidence: &Evidence, record: Option<&BootstrapRecord>) -> Opti
 /// Returns the status of the cluster if a control plane shows that its etcd runs, or that its Bootstrap was lost.
 pub(crate) fn report(facts: &Facts, settings: &Settings) -> Option<TalosClusterStatus> {
     let cluster = facts.cluster.as_ref().ok()?;
-    if matches!(facts.reading, Reading::Nothing) || !facts.is_control_plane() {
+    if matches!(facts.reading, Reading::Nothing) || !facts.machine.is_control_plane() {
         return None;
     }
     let mut status = cluster.status.clone().unwrap_or_default();
@@ -347,7 +348,7 @@ fn retry(cluster: &TalosCluster) -> String {
 /// apply later.
 pub(crate) fn is_retry_void(facts: &Facts, is_ready: bool, settings: &Settings) -> bool {
     let requested = facts.cluster.as_ref().ok().filter(|it| has_retry(it));
-    let runs = facts.is_control_plane() && facts.running().is_some();
+    let runs = facts.machine.is_control_plane() && facts.running().is_some();
     let is_recent = |cluster| state(facts, cluster, settings) == State::Recorded;
     runs && requested.is_some_and(|cluster| is_ready || is_recent(cluster))
 }

@@ -27,8 +27,6 @@ pub struct ConfigurationPlan<M> {
     machine: TalosMachine,
     /// The boot of the machine, as in `status.bootID`.
     boot: String,
-    /// The record of the last change after the call.
-    record: Record,
     now: Timestamp,
 }
 
@@ -48,7 +46,6 @@ impl<M> ConfigurationPlan<M> {
         configuration: Rendered,
         machine: TalosMachine,
         boot: String,
-        record: Record,
         now: Timestamp,
     ) -> Self {
         Self {
@@ -56,7 +53,6 @@ impl<M> ConfigurationPlan<M> {
             configuration,
             machine,
             boot,
-            record,
             now: truncate_to_seconds(now),
         }
     }
@@ -79,7 +75,7 @@ impl<M> ConfigurationPlan<M> {
         status.boot_id = Some(self.boot.clone());
         status.stage = Some("installing".to_owned());
         status.node_name = None;
-        LastChange::edit(&mut status, |last| last.record = self.record.clone());
+        LastChange::edit(&mut status, |last| last.record = Record::default());
         let text = "Ichor sends the configuration only once, and is waiting for the machine to leave maintenance mode";
         set_ready(&mut status, live, false, reason::INSTALLING, text, self.now);
         Some(status)

@@ -1,6 +1,7 @@
 //! Builds the reports for a machine whose planned change cannot be made now.
 
 use super::rules::awaited_operation;
+use crate::MachineExt as _;
 use crate::last_change::ChangeState;
 use crate::machines::hold::Hold;
 use crate::machines::status::report::report;
@@ -84,7 +85,7 @@ pub fn report_turn(facts: &Facts, waited: Duration, settings: &Settings) -> Repo
         let status = facts.machine.status.clone().unwrap_or_default();
         // The rollout wakes a machine when its turn comes, so this interval is only a fallback. It
         // is long for workers, because thousands of them would otherwise keep the controller busy.
-        let again = if facts.is_control_plane() {
+        let again = if facts.machine.is_control_plane() {
             settings.watch
         } else {
             // The trials of the first machine and of the batch take this long.

@@ -1,6 +1,7 @@
 //! Decides how to update a running machine's Kubernetes Node. Ichor sets the labels and taints that a worker's kubelet is not allowed to set, and
 //! removes its own stale cordons.
 
+use crate::MachineExt as _;
 use crate::machines::{Facts, configures_machines};
 use crate::talos::settings::NodeSettings;
 
@@ -14,7 +15,7 @@ pub fn node_settings(facts: &Facts) -> Option<NodeSettings> {
     let status = machine.status.as_ref();
     let processed = status.and_then(|status| status.observed_generation);
     let is_done = settings == NodeSettings::default() && processed == machine.metadata.generation;
-    let may_change = !facts.is_control_plane() && facts.paused().is_none();
+    let may_change = !facts.machine.is_control_plane() && facts.paused().is_none();
     (may_change && !is_done).then_some(settings)
 }
 

@@ -3,6 +3,7 @@
 
 use super::rollout::{Rank, Turn, awaits_correction};
 use super::rules::needs_repair;
+use crate::MachineExt as _;
 use crate::common::text::host_of;
 use crate::config::configuration::Update;
 use crate::last_change::{ChangeState, Failure, unproven_content};
@@ -20,7 +21,7 @@ const MARKS_MAX: usize = 32;
 /// Whether the machine's current addresses must be read. Among several control planes, the one that
 /// holds the endpoint goes last.
 pub fn needs_addresses(facts: &Facts) -> bool {
-    facts.is_control_plane() && !facts.others.control_planes.is_empty()
+    facts.machine.is_control_plane() && !facts.others.control_planes.is_empty()
 }
 
 /// Whether one of the machine's `addresses` is the cluster's endpoint, or is a VIP, to which the
@@ -55,7 +56,7 @@ pub(super) fn turn(facts: &Facts, update: &Update, settings: &Settings) -> Turn 
         change: update.id(),
         marks: update.part_digests().take(MARKS_MAX).collect(),
         rank: rank(facts, update),
-        alone: facts.is_control_plane(),
+        alone: facts.machine.is_control_plane(),
         // A repair does not wait for other machines. Working etcd members must still change one at
         // a time, even if their API servers are down. The exception is a restore, where etcd has
         // only one member.
@@ -100,7 +101,7 @@ fn rank(facts: &Facts, update: &Update) -> Rank {
         return Rank::First;
     }
     let is_down = is_silent_or_unhealthy(facts);
-    if !facts.is_control_plane() {
+    if !facts.machine.is_control_plane() {
         return if is_down { Rank::Later } else { Rank::First };
     }
     let holds_endpoint = facts
@@ -126,5 +127,5 @@ fn is_restored_control_plane(facts: &Facts, update: &Update) -> bool {
     let is_undone = ChangeState::of(&facts.machine) == ChangeState::Failed(Failure::Undone)
         || unproven_content(&facts.machine)
             .is_some_and(|failed| !failed.missing_before(update).parts().is_empty());
-    facts.is_control_plane() && is_undone && !is_silent_or_unhealthy(facts)
+    facts.machine.is_control_plane() && is_undone && !is_silent_or_unhealthy(facts)
 }

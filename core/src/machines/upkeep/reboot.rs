@@ -35,7 +35,7 @@ fn is_only_suspected(facts: &Facts) -> bool {
 /// Whether etcd keeps its quorum while the machine reboots. A single control plane passes, because
 /// its reboot always interrupts etcd.
 fn keeps_quorum(facts: &Facts, settings: &Settings) -> bool {
-    let is_one_of_two = facts.is_control_plane() && facts.others.control_planes.len() == 1;
+    let is_one_of_two = facts.machine.is_control_plane() && facts.others.control_planes.len() == 1;
     // Two broken control planes must not wait for each other's reboot while their members of etcd
     // work. The operation asks etcd again before it reboots the machine.
     let is_repair = needs_repair(facts, settings);

@@ -1,6 +1,7 @@
 //! The rules for the configuration of a running machine, in the order in which they apply. Most reasons come from record 0060.
 
 use super::confirmation;
+use crate::MachineExt as _;
 use crate::common::text::{LINE_MAX, listed, shorten};
 use crate::common::version::{Minor, too_old};
 use crate::config::assessment::{Basis, is_install_disk};
@@ -405,7 +406,7 @@ pub(super) fn gives_way(facts: &Facts, update: &Update, settings: &Settings) -> 
     let mut unproven = others.chain([&facts.machine]).filter_map(unproven_content);
     let is_revert =
         unproven.any(|change| update.parts.iter().any(|part| change.is_reverted_by(part)));
-    facts.is_control_plane()
+    facts.machine.is_control_plane()
         && !update.differences.is_empty()
         && !is_revert
         && !facts.requests.restore_awaits_endpoint
@@ -437,7 +438,7 @@ pub(super) fn stopped_control_planes(facts: &Facts) -> impl Iterator<Item = &Sto
         .update()
         .is_some_and(|update| update.risks.opens_to_pods);
     facts.others.control_planes.iter().filter(move |other| {
-        facts.is_control_plane()
+        facts.machine.is_control_plane()
             && may_run(other)
             && !is_running(other)
             && !(opens && is_locked_out(other))

@@ -185,7 +185,7 @@ pub(crate) fn first_configuration_hold(facts: &Facts, settings: &Settings) -> Op
 /// Holds the first configuration of a control plane with `AwaitingAcceptance` if the endpoint is a
 /// VIP, and the configuration lacks that VIP [endpoint-survives].
 pub(crate) fn missing_vip_hold(facts: &Facts, settings: &Settings) -> Option<Hold> {
-    if facts.waiting().is_none() || !facts.is_control_plane() {
+    if facts.waiting().is_none() || !facts.machine.is_control_plane() {
         return None;
     }
     let cluster = facts.cluster.as_ref().ok()?;

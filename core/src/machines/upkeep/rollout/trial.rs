@@ -2,6 +2,7 @@
 
 use super::outcome::TrialFacts;
 use super::turn::Turn;
+use crate::MachineExt as _;
 use crate::common::time::{elapsed, truncate_to_seconds};
 use crate::last_change::{
     ChangeState, LastChange, has_failed_try, is_active, is_trying, reboot_record, trial_record,
@@ -215,7 +216,7 @@ impl Current {
 fn restarts_static_pods(facts: &Facts) -> bool {
     let paths = unproven_content(&facts.machine).map(|change| change.paths());
     let mut paths = paths.into_iter().flatten();
-    facts.is_control_plane()
+    facts.machine.is_control_plane()
         && !has_failed_try(&facts.machine)
         && !ChangeState::of(&facts.machine).is_judged()
         && paths.any(|path| Part::StaticPods.has_setting(&path))
