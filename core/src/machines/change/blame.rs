@@ -76,5 +76,7 @@ pub(super) fn has_staged_edit(last: &LastChange, seen: &Observation<'_>) -> bool
     let is_later = staged.boot_id != change.staged_on && Some(staged_hash) == seen.next_hash;
     // If the call for a further edit was lost, the machine still has the edit before that one.
     let is_unanswered = staged.boot_id.is_none() && seen.next_hash != seen.running_hash;
-    !change.is_undone && (is_later || is_unanswered)
+    // A try leaves an older staged configuration in place, which is no edit of the tried change.
+    let is_before_try = last.tried.is_some() && change.staged_on.is_none();
+    !change.is_undone && !is_before_try && (is_later || is_unanswered)
 }

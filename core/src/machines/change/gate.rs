@@ -13,14 +13,15 @@ use super::verdict::{has_staged_edit, is_broken, judged_state};
 use crate::MachineExt as _;
 use crate::config::configuration::{Rendered, Update};
 use crate::last_change::{
-    ChangeState, Content, Failure, LastChange, Release, Stated, failed_patches, has_failed_try,
-    inherited_trial, try_record, unproven_content,
+    ChangeState, Content, Failure, LastChange, Release, Stated, Verdict, failed_patches,
+    has_failed_try, inherited_trial, try_record, unproven_content,
 };
 use crate::machines::hold::Hold;
 use crate::machines::{Comparison, Facts, Settings};
 use crate::talos::membership::{is_configured, is_ready, is_running, is_silent};
 use ichor_crds::conditions::machine as reason;
 use ichor_crds::{RiskyChange, TalosMachine, TalosMachineStatus};
+use ichor_machineconfig::{Effect, effect};
 
 /// How a machine would get a configuration.
 enum Delivery<'a> {
@@ -46,7 +47,9 @@ pub struct Blocker {
 /// Whether a machine's last change can hold other machines. The store keeps an index of these few
 /// machines, because a cluster may have thousands.
 pub fn concerns_others(machine: &TalosMachine) -> bool {
-    ChangeState::of(machine).is_judged()
+    let last = LastChange::of(machine);
+    last.state().is_judged()
+        || is_retrying(&last)
         || try_record(machine).is_some()
         || failed_inherited_trial(machine).is_some()
 }
@@ -195,6 +198,7 @@ fn find_blocker<'a>(
     others.into_iter().find_map(|other| {
         unconfirmed_try_blocker(machine, delivery, other)
             .or_else(|| failed_change_blocker(machine, delivery, other))
+            .or_else(|| retry_blocker(machine, delivery, other))
             .or_else(|| inherited_trial_blocker(delivery, other))
     })
 }
@@ -234,6 +238,39 @@ fn failed_change_blocker(
             other.label()
         ),
         consent: try_again(other),
+    })
+}
+
+/// Whether a machine is on trial with an edit of its failed change, and has not been healthy since.
+fn is_retrying(last: &LastChange) -> bool {
+    last.record.verdict() == Some(&Verdict::Retrying) && last.trial.is_some() && !last.was_staged()
+}
+
+/// Blocks a staged update or a first configuration that has a part of the change that `other` is
+/// retrying. Only the updates that take effect at once wait for that trial in the rollout.
+fn retry_blocker(
+    machine: &TalosMachine,
+    delivery: &Delivery<'_>,
+    other: &TalosMachine,
+) -> Option<Blocker> {
+    let last = LastChange::of(other);
+    let retried = &last.unproven()?.content;
+    let would_get = match delivery {
+        Delivery::Update(update, _) => {
+            effect(&update.differences) == Effect::Reboot && retried.is_newly_delivered_by(update)
+        }
+        Delivery::First(rendered) => {
+            retried.is_partly_in_first_config(rendered, machine.spec.role == other.spec.role)
+        }
+        Delivery::Boot(_) => false,
+    };
+    (is_retrying(&last) && would_get).then(|| Blocker {
+        reason: reason::CLUSTER_TRANSITIONING,
+        cause: format!(
+            "machine {} has yet to become healthy with the correction of a failed change",
+            other.label()
+        ),
+        consent: None,
     })
 }
 

@@ -208,7 +208,13 @@ impl Sending<'_> {
         if content.is_empty() {
             return self.revert(SendTransition::Revert, None);
         }
-        self.start_new_record(SendTransition::New, content, None)
+        // The parts that the machine gets again may be the cause of the failure. The verdict lets the
+        // gate keep them from machines that would not wait for the trial.
+        let repeats_undone_part = self.failure == Some(Failure::Undone)
+            && matches!(self.mode, Mode::Apply | Mode::TryNetwork)
+            && self.earlier.is_newly_delivered_by(self.update);
+        let verdict = repeats_undone_part.then_some(Verdict::Retrying);
+        self.start_new_record(SendTransition::New, content, verdict)
     }
 
     fn in_recovery(&self) -> Sent {

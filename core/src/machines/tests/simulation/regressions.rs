@@ -280,3 +280,34 @@ fn a_worker_goes_first_after_a_failed_try_has_held_it() {
         Run(1),
     ]);
 }
+
+#[test]
+fn no_machine_stages_what_a_repaired_machine_is_trying_again() {
+    play(&[
+        Do(Rolling(true)),
+        Do(Edit(Env, Sickens)),
+        Do(Edit(Sysctl, Kills)),
+        Run(8),
+        Do(Edit(Env, Absent)),
+        Run(3),
+        Do(Repair),
+        Run(1),
+        Do(Edit(Env, Stalls)),
+        Run(1),
+    ]);
+}
+
+#[test]
+fn an_older_staged_change_does_not_hide_that_a_try_was_undone() {
+    play(&[
+        Do(Edit(Env, Sickens)),
+        Run(1),
+        Do(Edit(Link, Kills)),
+        Do(Edit(Env, Absent)),
+        Run(1),
+        Do(Edit(Env, Sickens)),
+        Run(4),
+        Do(PowerOff(3)),
+        Do(Edit(Link, Good)),
+    ]);
+}
