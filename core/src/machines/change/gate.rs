@@ -6,7 +6,7 @@
 //! the machine wait with the condition `Ready` false.
 
 use super::contact::{Arrival, Contact, arrival};
-use super::reboot::next_hash;
+use super::reboot::{next_hash, recorded_staged_hash};
 use super::text::{REVERT, describe, try_again};
 use super::tries::running_hash;
 use super::verdict::{has_staged_edit, is_broken, judged_state};
@@ -14,7 +14,7 @@ use crate::MachineExt as _;
 use crate::config::configuration::{Rendered, Update};
 use crate::last_change::{
     ChangeState, Content, Failure, LastChange, Release, Stated, Verdict, failed_patches,
-    has_failed_try, inherited_trial, try_record, unproven_content,
+    has_failed_try, inherited_trial, is_staged_on, try_record, unproven_content,
 };
 use crate::machines::hold::Hold;
 use crate::machines::{Comparison, Facts, Settings};
@@ -70,11 +70,13 @@ pub(crate) fn update_hold(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let delivery = Delivery::Update(update, &facts.upkeep.as_ref()?.objects);
     let blocker = find_blocker(&facts.machine, &delivery, unsettled_others(facts))?;
     // A machine that was repaired by hand looks broken until it has recovered. It must be held
-    // nevertheless, or it would get its failed change back.
+    // nevertheless, or it would get its own failed change back, or that of another machine.
     let was_repaired = ChangeState::of(&facts.machine).is_judged()
         && !has_staged_edit(facts)
-        && unproven_content(&facts.machine).is_some_and(|failed| would_resend(&failed, update));
-    (was_repaired || !is_broken(facts)).then(|| hold_for(facts, blocker, settings))
+        && unproven_content(&facts.machine)
+            .is_some_and(|failed| would_resend(&failed, update) || runs_no_part(&failed, update));
+    (was_repaired || has_lost_staged(facts) || !is_broken(facts))
+        .then(|| hold_for(facts, blocker, settings))
 }
 
 /// Whether `update` would bring back a part of the `failed` change that the objects still declare,
@@ -82,6 +84,21 @@ pub(crate) fn update_hold(facts: &Facts, settings: &Settings) -> Option<Hold> {
 fn would_resend(failed: &Content, update: &Update) -> bool {
     let still_declared = failed.parts_still_in(&update.rendered);
     still_declared.is_newly_delivered_by(update)
+}
+
+/// Whether a person has replaced the configuration that Ichor has staged on this boot, as every
+/// repair by hand does.
+fn has_lost_staged(facts: &Facts) -> bool {
+    let contact = Contact::of(facts);
+    contact
+        .boot_id()
+        .is_some_and(|boot| is_staged_on(&facts.machine, boot))
+        && recorded_staged_hash(facts).is_some_and(|staged| Some(staged) != next_hash(facts))
+}
+
+/// Whether the machine is known to run nothing of the `failed` change before `update`.
+fn runs_no_part(failed: &Content, update: &Update) -> bool {
+    !failed.parts().is_empty() && failed.missing_before(update) == *failed
 }
 
 /// Holds a first configuration that has a part of a failed change. The machine's own last change

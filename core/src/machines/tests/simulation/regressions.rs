@@ -311,3 +311,38 @@ fn an_older_staged_change_does_not_hide_that_a_try_was_undone() {
         Do(Edit(Link, Good)),
     ]);
 }
+
+#[test]
+fn a_repaired_machine_does_not_get_what_has_failed_on_another() {
+    play(&[
+        Do(Edit(Name, Sickens)),
+        First(&[Machine(4)]),
+        Do(AddMachine),
+        Run(2),
+        Do(Edit(Sysctl, Unusable)),
+        Inject(OldSources(4)),
+        Run(3),
+        Do(Edit(Sysctl, Kills)),
+        Do(Repair),
+        Run(1),
+    ]);
+}
+
+#[test]
+fn a_machine_that_is_repaired_before_its_reboot_does_not_stage_what_has_failed_on_another() {
+    play(&[
+        Do(Edit(Name, Sickens)),
+        First(&[Machine(4)]),
+        Do(AddMachine),
+        Run(3),
+        Do(Edit(Sysctl, Unusable)),
+        Inject(OldSources(4)),
+        Run(7),
+        Do(Edit(Env, Stalls)),
+        Run(3),
+        Do(Edit(Sysctl, Kills)),
+        Run(3),
+        Do(Repair),
+        Run(1),
+    ]);
+}
