@@ -189,7 +189,9 @@ pub(crate) fn write_boot_safety(
         Some(Comparison::Unchanged) => true,
         Some(Comparison::Update(update)) => {
             let next_boot = next_hash(facts);
-            next_boot == running_hash(facts) || next_boot == Some(update.rendered.hash())
+            // If a read after the comparison has failed, the next boot is not known.
+            facts.running().is_some()
+                && (next_boot == running_hash(facts) || next_boot == Some(update.rendered.hash()))
         }
         Some(Comparison::Waits(_) | Comparison::Unreadable | Comparison::NotRendered(_)) | None => {
             Contact::of(facts) == Contact::Wiped

@@ -346,3 +346,22 @@ fn a_machine_that_is_repaired_before_its_reboot_does_not_stage_what_has_failed_o
         Run(1),
     ]);
 }
+
+#[test]
+fn a_failed_read_does_not_make_a_staged_failure_safe_to_boot() {
+    play(&[
+        Do(Rolling(true)),
+        Do(Edit(Env, Stalls)),
+        First(&[Machine(4), Operations, Operations]),
+        Run(1),
+        First(&[Machine(0), Operations, Operations]),
+        Run(2),
+        Do(Upgrade),
+        Run(6),
+        Inject(Fails(0, "compare")),
+        Inject(Stale(0, "store_report")),
+        Run(2),
+        Inject(Fails(0, "next_configuration")),
+        Run(2),
+    ]);
+}
