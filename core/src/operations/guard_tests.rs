@@ -321,7 +321,9 @@ fn the_first_advice_for_a_wipe_that_has_not_begun_is_to_cancel() {
         let advice = State::of(&operation).next(&operation);
         let lines: Vec<&str> = advice.lines().collect();
         assert!(lines[0].contains(&format!("operation {first}")), "{kind:?} {machines}: {advice}");
-        assert_eq!(lines[lines.len() - 1].contains("wipe "), wipes, "{kind:?} {machines}: {advice}");
+        let resume = lines.iter().find(|line| line.contains("operation resume")).expect("a resume");
+        assert_eq!(resume.contains("wipe "), wipes, "{kind:?} {machines}: {advice}");
+        assert_eq!(advice.contains("operation cancel"), first == "cancel" || kind != EtcdRestore, "{advice}");
         operation.spec.paused = Some(true);
         assert_eq!(State::of(&operation).next(&operation), advice);
         // Flux would create a cancelled operation again, and so start it.

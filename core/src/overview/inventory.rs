@@ -2,7 +2,7 @@
 //! digests.
 
 use super::cluster::{ClusterDigest, MachineLevel, ORPHANS, Surroundings, assess_by_machines};
-use super::machine::{MachineDigest, UNREACHABLE};
+use super::machine::{CONTROL_PLANE_OFF, MachineDigest, UNREACHABLE};
 use super::warnings::Warning;
 use super::{Activities, Agenda, Assessment, Installation, Item, Level, Step};
 use crate::common::text::listed;
@@ -21,9 +21,6 @@ pub(super) const OPERATION: &str = "TalosOperation";
 const BACKUP: &str = "TalosEtcdBackup";
 pub(super) const RECLAIM: &str = "MachineReclaim";
 pub(super) const PATCH: &str = "TalosConfigPatch";
-
-/// The reason of a control plane whose change waits because another control plane is powered off.
-pub(super) const CONTROL_PLANE_OFF: &str = "ControlPlaneOff";
 
 /// The part of an object that the inventory keeps.
 #[derive(Clone, Debug, PartialEq, Eq)]

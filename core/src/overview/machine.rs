@@ -29,6 +29,8 @@ use kube::ResourceExt as _;
 
 /// The reason of a machine that waits for an approval.
 pub(super) const AWAITS_APPROVAL: &str = "AwaitsApproval";
+/// The reason of a control plane whose change waits because another control plane is powered off.
+pub(super) const CONTROL_PLANE_OFF: &str = "ControlPlaneOff";
 /// The reason of a machine that does not respond.
 pub(super) const UNREACHABLE: &str = "Unreachable";
 /// The reason of an object that has no condition `Ready` yet.

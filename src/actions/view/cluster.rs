@@ -6,8 +6,8 @@ use crate::actions::text::rows::{Row, paragraph, row, visible};
 use ichor_core::Parsed;
 use ichor_core::cluster::database;
 use ichor_core::overview::{Appointment, Assessment, Inventory, Level, Step, sentences};
-use ichor_crds::conditions::DISK_PRESSURE;
 use ichor_crds::conditions::READY;
+use ichor_crds::conditions::{DEAD_ETCD_MEMBERS, DISK_PRESSURE};
 use ichor_crds::{
     Approval, DefragmentPolicy, EtcdDatabase, MachineRole, TalosCluster, TalosMachine,
     UpgradePolicy,
@@ -87,7 +87,10 @@ pub fn cluster_view(
         status
             .conditions
             .iter()
-            .any(|it| it.reason == advice.reason && it.type_ != DISK_PRESSURE)
+            .filter(|condition| {
+                ![DEAD_ETCD_MEMBERS, DISK_PRESSURE].contains(&condition.type_.as_str())
+            })
+            .any(|condition| condition.reason == advice.reason)
     };
     let advice = inventory.advice(&cluster.name_any(), now).into_iter();
     rows.extend(

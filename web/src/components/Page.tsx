@@ -194,7 +194,7 @@ export function Row({ tone, title, about, children }: RowProps): JSX.Element {
         <Text size="sm" fw={600}>
           {title}
         </Text>
-        <Text size="sm" c="dimmed">
+        <Text size="sm" c="dimmed" style={{ whiteSpace: "pre-line" }}>
           {about}
         </Text>
       </div>

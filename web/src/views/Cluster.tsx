@@ -28,6 +28,7 @@ const SHOWN_ELSEWHERE = [
   "Reconciling",
   "Stalled",
   "Cilium",
+  "DeadEtcdMembers",
   "DiskPressure",
   "MainsPower",
   "Waiting",

@@ -23,6 +23,7 @@ const URGENT_HEALTH = [Health.FAILED, Health.NOT_KNOWN, Health.WAITING];
 /** Reasons that lead to harm if nobody acts, worst first. They sort tasks of equal health. */
 const HARMFUL_REASONS = [
   "CertificateAuthorityExpires",
+  "DeadEtcdMembers",
   "VolumeFailed",
   "DiskPressure",
   "ControllerWarning",
@@ -254,11 +255,11 @@ function pageOf({ kind, name, cluster }: Item): string {
  */
 function explanationOf({ kind, state, steps }: Item): string {
   const textSteps = steps.filter(({ dialog, command }) => !dialog && (!command || kind === "TalosCluster"));
-  return [asSentence(state?.cause ?? ""), ...textSteps.map(describeStep)].join(" ");
+  return [asSentence(state?.cause ?? ""), ...textSteps.map(describeStep)].join("\n");
 }
 
 function explainOperation(item: Item, operation: Operation): string {
-  if (isDelayed(operation)) return [asSentence(item.state?.cause ?? ""), ...item.steps.map(describeStep)].join(" ");
+  if (isDelayed(operation)) return [asSentence(item.state?.cause ?? ""), ...item.steps.map(describeStep)].join("\n");
   return asSentence(operation.state?.cause || `Requested by ${requesterOf(operation)}`);
 }
 

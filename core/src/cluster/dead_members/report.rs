@@ -98,7 +98,7 @@ impl DeadMembers {
             ));
             if let Some(machine) = &member.address_taken_by {
                 sentences.push(format!(
-                    "Machine {machine} has its address now, and no control plane can join etcd at that address"
+                    "Machine {machine} has its address now, and no control plane can join etcd at that address. Talos tries for 30 minutes, and then needs a reboot"
                 ));
             }
         }
@@ -122,12 +122,20 @@ impl DeadMembers {
         let flag = namespace_flag(cluster.metadata.namespace.as_deref());
         let mut advice = Vec::new();
         for member in &self.members {
+            let place = if member.address_taken_by.is_some() {
+                " at another address"
+            } else {
+                ""
+            };
             let address = match member.address {
                 Some(address) if member.address_taken_by.is_none() => address.to_string(),
                 Some(_) | None => "ADDRESS".to_owned(),
             };
             advice.push(Advice {
-                text: format!("If {} still exists, power it on, and adopt it", member.name),
+                text: format!(
+                    "If {} still exists, power it on{place}, and adopt it",
+                    member.name
+                ),
                 command: if cluster.is_managed() {
                     format!("ichor adopt --cluster {name} --add-machine {address}{flag}")
                 } else {

@@ -199,7 +199,7 @@ fn obstacle(facts: &Facts, cluster: &TalosCluster, settings: &Settings) -> Optio
 /// Describes a control plane whose disk may have etcd data. A request for another Bootstrap does not override this.
 fn etcd_data_message(name: &str) -> String {
     format!(
-        "{name} may have etcd data: /var/lib/etcd is not empty, or cannot be read yet. If this does not change, repair the machine, or delete its \
+        "{name} may have etcd data: /var/lib/etcd is not empty, or cannot be read yet. If this does not change, repair the machine, or abandon and delete its \
          TalosMachine and wipe it"
     )
 }
@@ -275,14 +275,14 @@ fn peer_with_etcd(evidence: &Evidence, record: Option<&BootstrapRecord>) -> Opti
         match trace {
             Trace::Etcd => Some(format!("{name} runs etcd, so this machine must join it")),
             Trace::Unknown => Some(format!(
-                "{name} does not respond, so it may have etcd data. Start it, or delete its TalosMachine if it is gone"
+                "{name} does not respond, so it may have etcd data. Start it, or abandon and delete its TalosMachine if it is gone"
             )),
             Trace::Data => Some(etcd_data_message(&name)),
             Trace::Idle if !is_new => Some(format!(
-                "{name} may have etcd data, but its etcd is not running. Repair it, or delete its TalosMachine and wipe it"
+                "{name} may have etcd data, but its etcd is not running. Repair it, or abandon and delete its TalosMachine and wipe it"
             )),
             Trace::Maintenance if was_member => Some(format!(
-                "{name} may have etcd data, but is in maintenance mode. Repair it, or delete its TalosMachine and wipe it"
+                "{name} may have etcd data, but is in maintenance mode. Repair it, or abandon and delete its TalosMachine and wipe it"
             )),
             Trace::Idle | Trace::Maintenance => None,
         }

@@ -3,6 +3,7 @@
 
 use super::targets;
 use crate::MachineExt as _;
+use crate::common::text::namespace_flag;
 use ichor_crds::text::quoted;
 use ichor_crds::{TalosConfigPatch, TalosConfigPatchSpec, TalosMachine, node_name};
 use ichor_machineconfig::{Allowed, CONTRACTS, Patch, network, sample};
@@ -88,14 +89,15 @@ pub fn check<'a, 'm>(
         } else {
             return None;
         };
-        Some((other.name_any(), source))
+        let flag = namespace_flag(other.metadata.namespace.as_deref());
+        Some((other.name_any(), source, flag))
     });
     // Report the first rival by name, so that the message is the same in every reconcile
     // [steady-state-writes-nothing].
     match rivals.min() {
         None => Ok(()),
-        Some((other, source)) => Err(format!(
-            "host name {shown} is taken: approved machine {other} is also Node {node:?} ({source}); use another name. Only if that machine is destroyed or stays off: ichor machine remove {other} --unreachable"
+        Some((other, source, flag)) => Err(format!(
+            "host name {shown} is taken: approved machine {other} is also Node {node:?} ({source}); use another name. Only if that machine is destroyed or stays off: ichor machine remove {other} --unreachable{flag}"
         )),
     }
 }

@@ -3,8 +3,10 @@
 use super::wording::{in_git, not_known_step, unreported};
 use crate::operations::Class;
 use crate::operations::steps::{ADVICE_IF_MACHINE_STAYS_DOWN, ADVICE_IF_TALOS_HANGS};
-use crate::overview::inventory::{CONTROL_PLANE_OFF, MACHINE, OPERATION};
-use crate::overview::machine::{AWAITS_APPROVAL, Awaits, UNREACHABLE, UNREPORTED};
+use crate::overview::inventory::{MACHINE, OPERATION};
+use crate::overview::machine::{
+    AWAITS_APPROVAL, Awaits, CONTROL_PLANE_OFF, UNREACHABLE, UNREPORTED,
+};
 use crate::overview::warnings::Warning;
 use crate::overview::{
     Assessment, Dialog, Inventory, Level, MachineDigest, SpecMatch, Step, is_plain,
@@ -15,6 +17,7 @@ use k8s_openapi::jiff::Timestamp;
 
 const COMPARE_AND_APPROVE: &str =
     "Open the console of the machine to compare its fingerprint, and approve the machine";
+const ONLY_IF_GONE: &str = "Only if it is destroyed or stays off";
 const POWER_ON: &str = "If the machine is off, for example after a shutdown, power it on";
 const FOLLOW_MACHINE: &str =
     "If the machine only has a new address or UUID, follow the advice in the message";
@@ -115,10 +118,15 @@ impl Inventory {
             ),
             LOCKED_OUT => Step::say(REPAIR_FIREWALL),
             reason::PAUSED => self.unpause_step(name, machine),
-            CONTROL_PLANE_OFF => Step::ichor(
-                "Power on that control plane. Only if it is destroyed or stays off, remove it",
-                format!("machine remove NAME --cluster {cluster} --unreachable"),
-            ),
+            CONTROL_PLANE_OFF => {
+                return vec![
+                    Step::say("Power on that control plane"),
+                    Step::ichor(
+                        ONLY_IF_GONE,
+                        format!("machine remove NAME --cluster {cluster} --unreachable"),
+                    ),
+                ];
+            }
             _ if needs_person
                 && (machine.has_failed_change || machine.awaits == Awaits::FailedChange) =>
             {
@@ -207,7 +215,7 @@ impl Inventory {
             && !self.forbidden.contains(OPERATION);
         if can_remove {
             let remove = Step::ichor(
-                "Only if it is destroyed or stays off",
+                ONLY_IF_GONE,
                 format!(
                     "machine remove {} --unreachable",
                     self.machine_arguments(name)

@@ -111,13 +111,17 @@ fn failure_row(object: &TalosOperation) -> Vec<Step> {
     };
     let resume = Step::ichor(text, format!("operation resume {}", object.name_any()));
     if wipe::is_yet_to_begin(object) {
-        vec![cancel_step(NOTHING_DESTROYED, object), resume]
-    } else if Kind::of(&object.spec).wipes() {
-        // A wipe that is cancelled halfway leaves its machine or its cluster broken.
-        vec![resume]
-    } else {
-        vec![resume, cancel_step("If the cause cannot be fixed", object)]
+        return vec![cancel_step(NOTHING_DESTROYED, object), resume];
     }
+    // A wipe that is cancelled halfway leaves its machine or its cluster broken. But until it is
+    // cancelled, a machine that has died meanwhile cannot be removed.
+    let kind = Kind::of(&object.spec);
+    let when = match (kind.wipes(), kind.machine()) {
+        (false, _) => "If the cause cannot be fixed",
+        (true, Some(_)) => "Only if the machine is destroyed, abandoned or stays off",
+        (true, None) => return vec![resume],
+    };
+    vec![resume, cancel_step(when, object)]
 }
 
 /// Returns the steps for an operation whose wait only a person can end.

@@ -197,6 +197,7 @@ async fn an_abandoned_member_is_named_until_a_person_removes_it(
         &["degraded"],
     )?;
     prints("ichor etcd status rebuilt", &advice).await?;
+    prints("ichor cluster show rebuilt", &advice).await?;
     cancel_when_it_says(
         &paste("ichor machine reboot rebuilt-cp-1 --yes", "").await?,
         &advice,
