@@ -14,6 +14,7 @@ use crate::actions::view::agenda_lines;
 use crate::actions::view::overview;
 use crate::runtime::{clock, names};
 use ichor_core::common::text::listed;
+use ichor_core::overview::watch::End;
 use ichor_core::overview::{Brief, Inventory, Item, Level, SCHEDULED, briefs};
 use jiff::Timestamp;
 use serde_json::json;
@@ -87,10 +88,11 @@ pub(super) async fn watch_and_print(
         return Ok(Outcome::Continues);
     };
     let outcome = print(inventory, target, format)?;
-    Ok(if watched.has_timed_out {
-        Outcome::Continues
-    } else {
-        outcome
+    Ok(match (watched.end, outcome) {
+        (None, _) => Outcome::Continues,
+        // The record of a failed try is stored before the machine's condition shows the failure.
+        (Some(End::Failure), Outcome::Done) => Outcome::Failed,
+        (Some(_), outcome) => outcome,
     })
 }
 

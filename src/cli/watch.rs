@@ -42,7 +42,8 @@ pub struct Target<'a> {
 pub struct Watched {
     /// The last reading, unless it has failed.
     pub inventory: Option<Inventory>,
-    pub has_timed_out: bool,
+    /// `None` after a timeout.
+    pub end: Option<End>,
 }
 
 /// Follows the work in progress for at most `limit`. Without a screen, it prints nothing.
@@ -67,10 +68,7 @@ pub async fn follow(
         None => (Label::Waiting, "--timeout has passed, which stops no work"),
     };
     printer.print(&[Line::step(label, text), Line::Plain(String::new())])?;
-    Ok(Watched {
-        inventory,
-        has_timed_out: end.is_none(),
-    })
+    Ok(Watched { inventory, end })
 }
 
 /// Keeps the last reading in `latest`, where the caller finds it after a timeout, too.

@@ -41,6 +41,13 @@ const UPGRADE_NEEDS_MACHINES: &str = "UpgradeNeedsMachines";
 
 /// How long before its expiry a CA is reported. The alert uses the same period.
 const CA_WARNING_PERIOD: SignedDuration = SignedDuration::from_hours(90 * 24);
+/// The differences that no operation resolves.
+const OUTLAST_OPERATIONS: [&str; 4] = [
+    reason::PAUSED,
+    reason::PRUNED,
+    reason::FILES_DELETED,
+    reason::ALL_DELETED,
+];
 /// The reasons of the condition `Cilium` that need a decision by a person.
 const CILIUM_DECISIONS: [&str; 3] = [
     reason::CILIUM_DIFFERS,
@@ -365,10 +372,11 @@ impl ClusterDigest {
             );
             advice.push(waiting(UPGRADE_NEEDS_MACHINES, text));
         }
-        // An unfinished operation has its own item, and may resolve every difference except a
-        // pause. So only the pause is reported until the operation ends.
+        // An unfinished operation has its own item, and may resolve most differences. So those are
+        // not reported until the operation ends.
         let remains = |difference: &&Assessment| {
-            !surroundings.has_unfinished_operation || difference.reason == reason::PAUSED
+            !surroundings.has_unfinished_operation
+                || OUTLAST_OPERATIONS.contains(&difference.reason.as_str())
         };
         advice.extend(self.differences.iter().filter(remains).cloned());
         // The versions need no action if the only outdated machines are off on purpose.

@@ -75,7 +75,10 @@ pub(super) fn controller(lease: Option<&Lease>, namespace: &str, now: Timestamp)
     let seconds = spec.and_then(|spec| spec.lease_duration_seconds);
     let lease_duration = Duration::from_secs(seconds.unwrap_or_default().unsigned_abs().into());
     if elapsed(renewed.0, now) < lease_duration + TAKEOVER_PERIOD {
-        return Assessment::new(Level::Working, "Running", "");
+        return Assessment {
+            is_recent: elapsed(renewed.0, now) >= lease_duration,
+            ..Assessment::new(Level::Working, "Running", "")
+        };
     }
     let text = format!(
         "Ichor's controller has not run since {}; this state is old. {hint}",

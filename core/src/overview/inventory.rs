@@ -234,7 +234,8 @@ impl Inventory {
                     .is_some_and(|cluster| cluster.runs_ichor)
                 && activities.is_some_and(|activities| activities.interrupts(only))
         };
-        if self.leader.is_recent
+        if self.leader.level == Level::Broken
+            && self.leader.is_recent
             && let Some(operation) = self.others.values().find(stops_ichor)
         {
             let text = format!(

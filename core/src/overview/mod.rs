@@ -95,7 +95,8 @@ pub struct Assessment {
     /// The cause alone, if `message` also contains a remedy or other details.
     #[serde(skip)]
     cause: Option<String>,
-    /// Whether the fault has just begun, so that an operation may explain it.
+    /// Whether the fault has just begun, so that an operation may explain it. For a controller that
+    /// still counts as running, the fault is an expired Lease.
     #[serde(skip)]
     is_recent: bool,
 }

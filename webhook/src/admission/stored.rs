@@ -191,12 +191,22 @@ impl<'a> Stored<'a> {
             },
             data: Value::Null,
         };
-        let mut managers = object.metadata.managed_fields.iter().flatten();
-        if Tool::of(&object.metadata).is_some() {
+        let managers = object
+            .metadata
+            .managed_fields
+            .as_deref()
+            .unwrap_or_default();
+        let has_other_manager = managers
+            .iter()
+            .any(|entry| entry.manager.as_deref() != Some(CONTROLLER_MANAGER));
+        // The manager comes first, because another webhook may have added the labels of a tool.
+        if !managers.is_empty() && !has_other_manager {
+            Origin::Controller
+        } else if Tool::of(&object.metadata).is_some() {
             Origin::Git
         } else if is_applied(&object) {
             Origin::AppliedFile
-        } else if managers.all(|entry| entry.manager.as_deref() == Some(CONTROLLER_MANAGER)) {
+        } else if managers.is_empty() {
             Origin::Controller
         } else {
             Origin::Command

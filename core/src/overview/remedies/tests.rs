@@ -569,6 +569,17 @@ fn the_end_of_a_pause_names_the_wipe_that_it_starts() {
 }
 
 #[test]
+fn deleted_patches_are_shown_beside_an_operation() {
+    let pruned = with(
+        cluster(),
+        &[condition("Pruned", "True", "FilesDeleted", "")],
+    );
+    let mut all = inventory(pruned, &[machine("a", "Converged")]);
+    add_operation(&mut all, json!({"kind": "etcdDefragment"}), &Value::Null);
+    assert!(status(&all)[0].1.ends_with("ichor cluster accept prod"));
+}
+
+#[test]
 fn a_pause_promises_no_change_unless_a_wipe_has_gone_too_far() {
     let mut paused = machine("a", "Converged");
     paused["spec"]["paused"] = true.into();

@@ -24,6 +24,9 @@ const REST_TIME: Duration = Duration::from_secs(20);
 /// Time after which queued work counts as held by an obstacle. It covers two retries of the
 /// controller, in which work that the obstacle does not hold would begin.
 const HELD_TIME: Duration = Duration::from_mins(1);
+/// Time that the change of a broken machine gets to be sent. It covers the longest wait of a
+/// correction, which is the trial of a control plane.
+const SEND_TIME: Duration = Duration::from_mins(5);
 /// Time that patches and other machines get to report a failure, so that the status is complete.
 const REPORT_TIME: Duration = Duration::from_secs(3);
 /// Time for which any other new fault must last. A change may restart the services of a machine.
@@ -127,6 +130,7 @@ impl Watch {
         }
         let limit = match work {
             Work::InProgress => return None,
+            Work::MayBeRefused => SEND_TIME,
             Work::MayBeHeld => HELD_TIME,
             Work::None => REST_TIME,
         };

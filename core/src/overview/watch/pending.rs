@@ -33,6 +33,8 @@ pub struct Pending {
     pub(super) changes: BTreeMap<String, Change>,
     /// The names of the operations that wait for a machine or for another operation.
     pub(super) queued_operations: BTreeSet<String>,
+    /// The clusters in which an operation waits for an unreachable machine.
+    pub(super) awaiting_unreachable: BTreeSet<String>,
 }
 
 /// How far the change of a machine has come.
@@ -42,6 +44,8 @@ pub(super) enum Change {
     Queued,
     /// Ichor is about to send the change.
     Due,
+    /// The machine is broken, and its status does not say what the change waits for.
+    Unsent,
     /// The machine was broken before it got the change, and still has time to recover.
     Healing,
     /// The machine is ready, and must stay so.
@@ -97,6 +101,10 @@ impl Pending {
         let status = operation.status.as_ref();
         let observed = status.and_then(|status| status.observed_generation);
         self.add_spec(operation, &operation.spec.cluster_ref.name, observed);
+        if waiting_reason(operation) == Some(reclaim::UNREACHABLE) {
+            self.awaiting_unreachable
+                .insert(operation.spec.cluster_ref.name.clone());
+        }
         if waiting_reason(operation).is_some_and(|why| QUEUE_REASONS.contains(&why)) {
             self.queued_operations.insert(operation.name_any());
         }
@@ -127,7 +135,7 @@ fn unfinished_change(machine: &TalosMachine, now: Timestamp) -> Option<Change> {
     }
     // The fault has replaced the reason for which a change waits, so only the hashes show it.
     if machine.config_hash() != machine.applied_hash() {
-        return (!needs_person && last.reboot.is_none()).then_some(Change::Due);
+        return (!needs_person && last.reboot.is_none()).then_some(Change::Unsent);
     }
     let broken_since = health(machine)?.last_transition_time.0;
     (just_applied? > broken_since).then_some(Change::Healing)

@@ -50,6 +50,8 @@ pub enum Pace {
     Idle,
     /// The object waits for a machine or an operation.
     Queued,
+    /// The object is a broken machine with a change that is about to be sent, or that Talos refuses.
+    Unsent,
     /// Ichor works on the object.
     Active,
 }
@@ -61,6 +63,8 @@ pub(super) enum Work {
     /// All work is queued, and its cluster has an obstacle, such as a powered-off machine or a
     /// failed operation. A status does not say for which object it waits.
     MayBeHeld,
+    /// The only work has the pace [`Pace::Unsent`].
+    MayBeRefused,
     InProgress,
 }
 
@@ -112,15 +116,20 @@ impl Progress {
             .flat_map(|item| faults_of(item, pending))
             .chain(failed_changes)
             .collect();
-        let controller = if inventory.leader.level != Level::Broken {
-            Controller::MayRun
-        } else if inventory.leader.is_recent {
+        let controller = if inventory.leader.is_recent {
             Controller::JustStopped
-        } else {
+        } else if inventory.leader.level == Level::Broken {
             Controller::LongStopped
+        } else {
+            Controller::MayRun
         };
+        let obstructed = items
+            .iter()
+            .filter(|item| is_obstacle(item, inventory, pending))
+            .map(|item| &item.cluster)
+            .collect();
         Self {
-            work: work(&entries, &items),
+            work: work(&entries, &obstructed),
             entries,
             faults,
             controller,
@@ -198,6 +207,7 @@ fn machine_entry(
         }
         (Level::Broken, Some(Change::Queued)) => (Pace::Queued, with_health("waits for its turn")),
         (Level::Broken, Some(Change::Due)) => (Pace::Active, with_health("gets a change next")),
+        (Level::Broken, Some(Change::Unsent)) => (Pace::Unsent, with_health("waits for a change")),
         (Level::Broken, Some(Change::Healing)) => {
             (Pace::Active, with_health("has a change that may repair it"))
         }
@@ -221,16 +231,12 @@ fn pace(state: &Assessment) -> Pace {
     }
 }
 
-fn work(entries: &BTreeMap<Subject, Entry>, items: &[Item]) -> Work {
-    let obstructed: BTreeSet<&String> = items
-        .iter()
-        .filter(|item| is_obstacle(item))
-        .map(|item| &item.cluster)
-        .collect();
+fn work(entries: &BTreeMap<Subject, Entry>, obstructed: &BTreeSet<&String>) -> Work {
     entries
         .values()
         .map(|entry| match entry.pace {
             Pace::Idle => Work::None,
+            Pace::Unsent => Work::MayBeRefused,
             Pace::Queued if obstructed.contains(&entry.cluster) => Work::MayBeHeld,
             Pace::Queued | Pace::Active => Work::InProgress,
         })
@@ -239,12 +245,21 @@ fn work(entries: &BTreeMap<Subject, Entry>, items: &[Item]) -> Work {
 }
 
 /// Whether other work may wait for this item, which does not go on by itself now.
-fn is_obstacle(item: &Item) -> bool {
+fn is_obstacle(item: &Item, inventory: &Inventory, pending: &Pending) -> bool {
     let state = &item.assessment;
     if item.kind == CLUSTER {
         return state.level == Level::Broken || state.reason == NO_CONTROL_PLANE;
     }
-    [MACHINE, OPERATION].contains(&item.kind) && pace(state) == Pace::Idle
+    // Rollouts skip a worker that is off on purpose. Only an operation on that worker waits for it.
+    let may_be_awaited = |name: &String| {
+        inventory.machines.get(name).is_some_and(|machine| {
+            machine.is_approved
+                && (!machine.is_left_off || pending.awaiting_unreachable.contains(&item.cluster))
+        })
+    };
+    pace(state) == Pace::Idle
+        && (item.kind == OPERATION
+            || (item.kind == MACHINE && item.names.iter().any(may_be_awaited)))
 }
 
 fn faults_of(item: &Item, pending: &Pending) -> Vec<Fault> {

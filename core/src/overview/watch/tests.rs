@@ -1,4 +1,5 @@
 use super::*;
+use crate::overview::controller::controller;
 use crate::overview::inventory::{MACHINE, OPERATION, PATCH};
 use crate::overview::tests::{cluster, condition, inventory, machine, now, other};
 use crate::overview::{Assessment, Digest, Item, Level, SCHEDULED};
@@ -64,7 +65,7 @@ fn only_work_that_goes_on_by_itself_is_in_progress() {
         ("behind a failed operation", plain("ClusterTransitioning"), operation(Level::Broken), Work::MayBeHeld),
         ("broken without a correction", failed("Unhealthy"), None, Work::None),
         ("a correction in the quiet time", failed("ChangePending"), None, Work::InProgress),
-        ("a correction behind the fault", corrected.clone(), None, Work::InProgress),
+        ("a correction behind the fault", corrected.clone(), None, Work::MayBeRefused),
         ("a held correction", with_condition(corrected, "Stalled", "True", "NotRunning"), None, Work::None),
         ("a correction was sent", applied_at(A_MINUTE_AGO), None, Work::InProgress),
         ("a correction has not helped", applied_at("2026-12-01T11:50:00Z"), None, Work::None),
@@ -91,6 +92,7 @@ fn work_that_awaits_a_powered_off_machine_is_not_in_progress() {
     all.insert("x", Digest::Other(other(OPERATION, Level::InProgress)));
     for (reason, want) in [
         ("Unreachable", Work::MayBeHeld),
+        ("ClusterTransitioning", Work::InProgress),
         ("HealthCheckFailed", Work::InProgress),
     ] {
         let reboot = json!({
@@ -118,6 +120,20 @@ fn reading(word: &str) -> Option<Progress> {
             }
             return Some(Progress::of(&all, &Pending::default(), None, now()));
         }
+        "expired" => {
+            let mut all = inventory(cluster(), &[plain("Converged")]);
+            let lease = json!({"metadata": {}, "spec": {"renewTime": "2026-12-01T11:59:40.000000Z", "leaseDurationSeconds": 15}});
+            all.leader = controller(
+                Some(&serde_json::from_value(lease).expect("a Lease")),
+                "lab",
+                now(),
+            );
+            return Some(Progress::of(&all, &Pending::default(), None, now()));
+        }
+        "unsent" => (
+            with_status(failed("NotRunning"), "configHash", json!("new")),
+            None,
+        ),
         "rest" => (plain("Converged"), None),
         "busy" => (plain("ChangePending"), None),
         "sick" => (plain("Unhealthy"), None),
@@ -167,6 +183,11 @@ fn a_watch_ends_at_rest_or_with_a_new_fault() {
             Some((160, AtRest)),
         ),
         ("failed", Some((20, AtRest))),
+        ("unsent", Some((300, AtRest))),
+        (
+            "rest 15, expired 45, stopped",
+            Some((435, ControllerStopped)),
+        ),
         ("halted", Some((60, AtRest))),
         ("failed 10, healing 200, rest", Some((230, AtRest))),
         ("failed 10, busy 10, failed", Some((23, Failure))),
