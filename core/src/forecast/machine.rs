@@ -5,6 +5,7 @@ use super::origins::Origins;
 use super::prediction::{Edit, Predictor, add_holds};
 use super::upgrades::Upgrades;
 use super::{Change, Membership, Setting, Side, assumed, released};
+use crate::HasConditions as _;
 use crate::Parsed;
 use crate::common::text::listed;
 use crate::config::configuration::{ConfigurationError, Objects};
@@ -12,7 +13,7 @@ use crate::config::fleet::{Fleet, may_conflict, may_delete};
 use crate::config::patch_text::concealed_from_reader;
 use crate::config::tested::TestedPatches;
 use crate::machines::patches::checked::Among;
-use crate::machines::{Reading, Stored, condition_of, expected};
+use crate::machines::{Reading, Stored, expected};
 use crate::talos::settings::NodeSettings;
 use ichor_crds::conditions::NEEDS_REBOOT;
 use ichor_crds::{TalosConfigPatch, TalosMachine};
@@ -195,7 +196,9 @@ impl<'a> Commit<'a> {
         let edit = Edit {
             objects: [&before, &after],
             configs: [&current, &next],
-            staged: condition_of(old_machine, NEEDS_REBOOT).map(|staged| staged.message.as_str()),
+            staged: old_machine
+                .condition(NEEDS_REBOOT)
+                .map(|staged| staged.message.as_str()),
         };
         change.settings =
             self.origins

@@ -20,9 +20,7 @@ mod tests;
 mod upkeep;
 
 pub use crate::talos::address::{addresses, is_spec_endpoint};
-pub use crate::talos::membership::{
-    condition_of, health, is_locked_out, is_powered_off, is_running, node_of,
-};
+pub use crate::talos::membership::{health, is_locked_out, is_powered_off, is_running, node_of};
 pub use change::acceptance::needs_subnet_check;
 pub use change::defects::{
     add_defects, is_known_not_to_boot, needs_controller_log, needs_name_servers,

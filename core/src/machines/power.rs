@@ -2,10 +2,10 @@
 
 use super::hold::{Hold, set_condition};
 use super::{Facts, Reading, Settings, is_same};
-use crate::MachineExt as _;
 use crate::last_change::staged_hash;
 use crate::talos::calls::Cause;
-use crate::talos::membership::{condition_of, is_in_maintenance, is_powered_off};
+use crate::talos::membership::{is_in_maintenance, is_powered_off};
+use crate::{HasConditions as _, MachineExt as _};
 use ichor_crds::conditions::{HEALTHY, MACHINE_OFF, POWERED_OFF, WAITING, machine as reason};
 use ichor_crds::{TalosMachine, TalosMachineStatus};
 
@@ -30,7 +30,9 @@ fn is_absent(facts: &Facts) -> bool {
 /// Whether nothing needs to wait for the worker: Ichor has powered it off, or it is unreachable and
 /// has an `upgradeHold`.
 pub(crate) fn is_left_off(machine: &TalosMachine) -> bool {
-    condition_of(machine, WAITING).is_some_and(|waiting| waiting.reason == MACHINE_OFF)
+    machine
+        .condition(WAITING)
+        .is_some_and(|waiting| waiting.reason == MACHINE_OFF)
 }
 
 /// Returns the warning for a machine that is switched off with a staged configuration.

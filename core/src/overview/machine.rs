@@ -14,7 +14,7 @@ use crate::machines::{LONG_WAITS, is_left_off, staged_warning};
 use crate::operations::preflight::is_about_to_stage;
 use crate::talos::calls::installation_on;
 use crate::talos::membership::{
-    condition_of, has_joined, health, is_in_maintenance, is_ready, is_running, ready,
+    has_joined, health, is_in_maintenance, is_ready, is_running, ready,
 };
 use crate::{HasConditions as _, MachineExt as _};
 use ichor_crds::conditions::operation::STEP_FAILED;
@@ -202,7 +202,9 @@ impl MachineDigest {
             staged: staged_warning(machine),
             has_failed_change: has_failed_change(machine),
             failed_patches: failed_patches(machine),
-            verdict: condition_of(machine, CHANGE_FAILED).map(|verdict| verdict.message.clone()),
+            verdict: machine
+                .condition(CHANGE_FAILED)
+                .map(|verdict| verdict.message.clone()),
             is_unsafe_to_reboot: LastChange::of(machine).unsafe_to_reboot.is_some(),
             is_about_to_stage: is_about_to_stage(machine),
             awaits: what_change_awaits(machine),
@@ -345,7 +347,7 @@ fn assess_by_status(machine: &TalosMachine) -> Assessment {
         return Assessment::unreported();
     };
     if is_left_off(machine)
-        && let Some(off) = condition_of(machine, WAITING)
+        && let Some(off) = machine.condition(WAITING)
     {
         if is_true(machine, POWERED_OFF) {
             return Assessment::new(Level::PoweredOff, POWERED_OFF, &off.message);
@@ -381,9 +383,7 @@ fn assess_by_status(machine: &TalosMachine) -> Assessment {
         return Assessment::new(Level::Broken, reason::UNHEALTHY, &fault.message);
     }
     let level = match ready.reason.as_str() {
-        reason::CURRENT_CONFIG_UNAVAILABLE
-            if let Some(cause) = condition_of(machine, LOCKED_OUT) =>
-        {
+        reason::CURRENT_CONFIG_UNAVAILABLE if let Some(cause) = machine.condition(LOCKED_OUT) => {
             return Assessment::new(Level::Broken, LOCKED_OUT, &cause.message);
         }
         reason::CURRENT_CONFIG_UNAVAILABLE => return assess_unreachable(ready),
@@ -446,11 +446,11 @@ fn cause_without_remedy(machine: &TalosMachine, why: &str) -> Option<String> {
             None
         }
         reason::REBOOT_REQUIRED | reason::OUTSIDE_WINDOW => {
-            Some(condition_of(machine, NEEDS_REBOOT)?.message.clone())
+            Some(machine.condition(NEEDS_REBOOT)?.message.clone())
         }
         // The operation of the reboot policy has its own item, which says what it waits for.
         reason::CLUSTER_TRANSITIONING if awaits_policy_reboot(machine) => {
-            Some(condition_of(machine, NEEDS_REBOOT)?.message.clone())
+            Some(machine.condition(NEEDS_REBOOT)?.message.clone())
         }
         reason::AWAITING_ACCEPTANCE => {
             let changes = machine.status.as_ref()?.awaiting_acceptance.iter();
@@ -528,7 +528,7 @@ fn read_etcd(machine: &TalosMachine) -> Etcd {
     }
     if is_running(machine) || is_true(machine, ETCD_HAS_LEADER) {
         Etcd::HasLeader
-    } else if condition_of(machine, ETCD_HAS_LEADER).is_some() {
+    } else if machine.condition(ETCD_HAS_LEADER).is_some() {
         Etcd::HasNoLeader
     } else {
         Etcd::Nothing

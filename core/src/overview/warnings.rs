@@ -2,8 +2,9 @@
 //! healthy.
 
 use super::{Assessment, Level, Step};
+use crate::HasConditions as _;
 use crate::common::text::listed;
-use crate::talos::membership::{condition_of, is_powered_off};
+use crate::talos::membership::is_powered_off;
 use ichor_crds::TalosMachine;
 use ichor_crds::conditions::controller::{BREAKS_NEXT_BOOT, SETTING_NOT_APPLIED};
 use ichor_crds::conditions::volume::VOLUMES_NOT_READ;
@@ -43,7 +44,7 @@ impl Warning {
             .into_iter()
             .filter(is_current)
             .filter_map(|kind| {
-                let condition = condition_of(machine, kind)?;
+                let condition = machine.condition(kind)?;
                 Some(Self {
                     kind,
                     reason: condition.reason.clone(),

@@ -86,26 +86,21 @@ pub(crate) fn is_silent(machine: &TalosMachine) -> bool {
 
 /// Whether Ichor has powered off this worker, and has not seen it since [off-on-purpose].
 pub fn is_powered_off(machine: &TalosMachine) -> bool {
-    condition_of(machine, POWERED_OFF).is_some()
+    machine.condition(POWERED_OFF).is_some()
 }
 
 /// Whether Ichor's leader runs on the machine, but cannot reach the machine's Talos API.
 pub fn is_locked_out(machine: &TalosMachine) -> bool {
-    condition_of(machine, LOCKED_OUT).is_some()
+    machine.condition(LOCKED_OUT).is_some()
 }
 
 /// Returns the condition `Ready`. It is missing if the machine was never reconciled, or if its
 /// status was lost.
 pub(crate) fn ready(machine: &TalosMachine) -> Option<&Condition> {
-    condition_of(machine, READY)
+    machine.condition(READY)
 }
 
 /// Returns the condition `Healthy`. Without it, the health of the machine is not known.
 pub fn health(machine: &TalosMachine) -> Option<&Condition> {
-    condition_of(machine, HEALTHY)
-}
-
-/// Returns the condition of a type.
-pub fn condition_of<'a>(machine: &'a TalosMachine, kind: &str) -> Option<&'a Condition> {
-    machine.condition(kind)
+    machine.condition(HEALTHY)
 }

@@ -5,6 +5,7 @@ use super::error::ConfigError;
 use super::overrides::overrides;
 use super::patch::replace_patches;
 use crate::actions::text::diff::DiffLine;
+use ichor_core::HasConditions as _;
 use ichor_core::common::version::too_old;
 use ichor_core::config::assessment;
 use ichor_core::config::configuration::{ConfigurationError, Objects};
@@ -13,7 +14,6 @@ use ichor_core::config::patch_text::{concealed, concealed_from_reader};
 use ichor_core::config::target::applies;
 use ichor_core::forecast::{Edit, Predictor, Reboot};
 use ichor_core::last_change::LastChange;
-use ichor_core::machines::condition_of;
 use ichor_core::machines::patches::hostnames;
 use ichor_crds::conditions::NEEDS_REBOOT;
 use ichor_crds::{
@@ -295,7 +295,7 @@ fn compare(
 
 /// Says why a machine needs a reboot for what is stored. Its status does not know of a patch that was created seconds ago.
 fn awaited_reboot(stored: &Objects, rendered: &Config) -> Option<String> {
-    if let Some(staged) = condition_of(&stored.machine, NEEDS_REBOOT) {
+    if let Some(staged) = stored.machine.condition(NEEDS_REBOOT) {
         return Some(staged.message.clone());
     }
     if !stored.cluster.is_managed() || stored.machine.status.as_ref()?.node_name.is_none() {

@@ -6,7 +6,7 @@ use crate::cli::follow::{Follower, update};
 use crate::cli::outcome::Outcome;
 use crate::cli::output::resource_name;
 use crate::cli::screen::{Label, Line, Screen};
-use ichor_core::machines::condition_of;
+use ichor_core::HasConditions as _;
 use ichor_crds::TalosMachine;
 use ichor_crds::conditions::AWAITING_POD_NETWORK;
 use kube::{Client, ResourceExt as _};
@@ -35,9 +35,7 @@ pub async fn until_ready(
             return Ok(Outcome::Continues);
         }
         let (label, text) = match joining(&machine) {
-            Some((Joining::Joined, text))
-                if condition_of(&machine, AWAITING_POD_NETWORK).is_some() =>
-            {
+            Some((Joining::Joined, text)) if machine.condition(AWAITING_POD_NETWORK).is_some() => {
                 (Label::Done, text)
             }
             Some((Joining::Joined, _)) => (Label::Done, "the machine is a member of its cluster"),

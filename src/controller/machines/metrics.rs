@@ -2,7 +2,8 @@
 
 use crate::kit::{Store, Stored};
 use crate::runtime::clock;
-use ichor_core::machines::{condition_of, health, is_powered_off, reboot_since};
+use ichor_core::HasConditions as _;
+use ichor_core::machines::{health, is_powered_off, reboot_since};
 use ichor_crds::TalosMachine;
 use ichor_crds::conditions::machine::{AWAITING_APPROVAL, UNHEALTHY};
 use ichor_crds::conditions::{READY, RECONCILING, STALLED, VOLUME_FAILED};
@@ -81,7 +82,7 @@ impl MachineMetrics {
         let reason = VOLUME_FAILED.to_owned();
         let mut failed_volumes = HashMap::from([(ReasonLabels { reason }, 0)]);
         for machine in machines {
-            if let Some(failure) = condition_of(machine, VOLUME_FAILED)
+            if let Some(failure) = machine.condition(VOLUME_FAILED)
                 && !is_powered_off(machine)
             {
                 let reason = failure.reason.clone();

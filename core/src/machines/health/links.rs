@@ -1,6 +1,7 @@
 //! Warns if the configuration of a machine has an address or a VIP on a link that the machine
 //! lacks. Talos silently waits for such a link to appear.
 
+use crate::HasConditions as _;
 use crate::common::text::{LINE_MAX, shorten};
 use crate::config::links::Links;
 use crate::config::risks::is_network_path;
@@ -8,7 +9,6 @@ use crate::last_change::unproven_content;
 use crate::machines::change::defects::{is_own_reading, runs_unproven};
 use crate::machines::hold::set_condition;
 use crate::machines::{Facts, Trial};
-use crate::talos::membership::condition_of;
 use ichor_crds::TalosMachineStatus;
 use ichor_crds::conditions::LINK_MISSING;
 
@@ -20,7 +20,7 @@ pub fn needs_links(facts: &Facts) -> bool {
             .is_some_and(|change| change.paths().iter().any(|path| is_network_path(path)));
     is_own_reading(facts)
         && facts.trial == Trial::Passed
-        && (were_changed || condition_of(&facts.machine, LINK_MISSING).is_some())
+        && (were_changed || facts.machine.condition(LINK_MISSING).is_some())
 }
 
 /// Sets or removes the condition `LinkMissing`. The message does not name the missing link, because

@@ -1,10 +1,10 @@
 //! Warns if a change has left a machine without working name servers or time servers. Talos stays
 //! ready in that case, so the health check does not notice.
 
+use crate::HasConditions as _;
 use crate::last_change::{ChangeState, unproven_content};
 use crate::machines::hold::set_condition;
 use crate::machines::{Facts, Servers, Trial, is_same};
-use crate::talos::membership::condition_of;
 use ichor_crds::TalosMachineStatus;
 use ichor_crds::conditions::SERVERS_UNREACHABLE;
 
@@ -28,7 +28,7 @@ pub fn needs_servers(facts: &Facts) -> bool {
         .running()
         .is_some_and(|seen| is_same(machine, &seen.identity))
         && facts.trial == Trial::Passed
-        && (were_changed || condition_of(machine, SERVERS_UNREACHABLE).is_some())
+        && (were_changed || machine.condition(SERVERS_UNREACHABLE).is_some())
 }
 
 /// Sets or removes the condition `ServersUnreachable`. The message names no server, because the

@@ -1,11 +1,11 @@
 //! Warns if the subnets for a machine's kubelet or etcd select none of its addresses. The machine
 //! keeps working until its next boot, and Talos reports nothing.
 
+use crate::HasConditions as _;
 use crate::machines::Facts;
 use crate::machines::change::defects::{is_own_reading, runs_unproven};
 use crate::machines::hold::set_condition;
 use crate::talos::controllers::{Subnets, describe_subnets};
-use crate::talos::membership::condition_of;
 use ichor_crds::conditions::OUTSIDE_SUBNETS;
 use ichor_crds::{Acceptance, TalosMachineStatus};
 
@@ -18,8 +18,7 @@ pub fn needs_subnets(facts: &Facts) -> bool {
         .flat_map(|cluster| &cluster.spec.accept)
         .any(|entry| entry.setting == Acceptance::OUTSIDE_SUBNETS);
     let may_be_outside = runs_unproven(facts) && is_accepted;
-    is_own_reading(facts)
-        && (may_be_outside || condition_of(&facts.machine, OUTSIDE_SUBNETS).is_some())
+    is_own_reading(facts) && (may_be_outside || facts.machine.condition(OUTSIDE_SUBNETS).is_some())
 }
 
 /// Sets or removes the condition `OutsideSubnets`.

@@ -1,11 +1,11 @@
 //! Reports the declared volumes that do not work. A failed volume blocks no change and no reboot,
 //! because either may be its repair.
 
+use crate::HasConditions as _;
 use crate::common::text::{LINE_MAX, listed, shorten};
 use crate::machines::change::defects::is_own_reading;
 use crate::machines::hold::set_condition;
 use crate::machines::{Facts, Settings};
-use crate::talos::membership::condition_of;
 use crate::talos::volumes::{Problem, Unready, Volumes};
 use ichor_crds::TalosMachineStatus;
 use ichor_crds::conditions::{VOLUME_FAILED, volume as reason};
@@ -33,7 +33,7 @@ pub fn has_unready_volumes(facts: &Facts) -> bool {
 /// is nothing to wait for. After a boot or an edit, a volume fails until its disk or its key server
 /// appears, and formatting a large volume takes minutes.
 pub(crate) fn grace_period_left(facts: &Facts, settings: &Settings) -> Option<Duration> {
-    if !has_unready_volumes(facts) || condition_of(&facts.machine, VOLUME_FAILED).is_some() {
+    if !has_unready_volumes(facts) || facts.machine.condition(VOLUME_FAILED).is_some() {
         return None;
     }
     let limit = match &facts.checks.volumes {
@@ -64,7 +64,7 @@ pub(crate) fn set_volume_condition(
     let failure = match &facts.checks.volumes {
         None if facts.waiting().is_some() || has_volumes(facts) == Some(false) => None,
         None => return,
-        Some(Volumes::Unreadable) if condition_of(&facts.machine, VOLUME_FAILED).is_some() => {
+        Some(Volumes::Unreadable) if facts.machine.condition(VOLUME_FAILED).is_some() => {
             return;
         }
         Some(Volumes::Unreadable) => Some((

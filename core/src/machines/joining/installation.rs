@@ -4,6 +4,7 @@
 //! maintenance mode. But an installer that has begun to write may leave the configuration on a disk
 //! that does not boot. Talos then treats that disk as installed, so it must be erased first.
 
+use crate::HasConditions as _;
 use crate::common::earlier;
 use crate::common::time::in_words;
 use crate::machines::Settings;
@@ -11,7 +12,7 @@ use crate::machines::facts::{Facts, Reading};
 use crate::machines::hold::{Hold, approve, set_condition};
 use crate::machines::joining::order::is_new;
 use crate::talos::health::Etcd;
-use crate::talos::membership::{condition_of, ready};
+use crate::talos::membership::ready;
 use ichor_crds::conditions::{INSTALLER_FAILED, machine::INSTALLING};
 use ichor_crds::{TalosMachine, TalosMachineStatus};
 
@@ -57,7 +58,7 @@ fn earlier_failure<'a>(machine: &'a TalosMachine, boot_id: Option<&str>) -> Opti
     let may_be_same_boot =
         boot_id.is_none() || machine.status.as_ref()?.boot_id.as_deref() == boot_id;
     let inherited = || ready(machine).filter(|ready| earlier::is_failed_installer(&ready.message));
-    let failure = condition_of(machine, INSTALLER_FAILED).or_else(inherited)?;
+    let failure = machine.condition(INSTALLER_FAILED).or_else(inherited)?;
     may_be_same_boot.then_some(&failure.message)
 }
 

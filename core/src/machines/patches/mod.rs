@@ -12,7 +12,7 @@ use crate::config::patch_text::{empty_item_warning, other_contract, typo_warning
 use crate::config::target::applies;
 use crate::last_change::failed_patches;
 use crate::machines::{Stored, configures_machines, is_left_off};
-use crate::talos::membership::{condition_of, is_in_maintenance, ready};
+use crate::talos::membership::{is_in_maintenance, ready};
 use ichor_crds::conditions::{
     CHANGE_FAILED, MACHINE_OFF, NEEDS_REBOOT, READY, WAITING, machine as reason,
 };
@@ -218,7 +218,7 @@ fn describe_failure(patch: &TalosConfigPatch, seen: &[Seen]) -> Option<String> {
     Some(format!(
         "on {}, {}",
         machine.label(),
-        condition_of(machine, CHANGE_FAILED)?.message
+        machine.condition(CHANGE_FAILED)?.message
     ))
 }
 
@@ -228,7 +228,7 @@ fn why_pending(patch: &TalosConfigPatch, seen: &[Seen]) -> String {
     let reboots: Option<Vec<_>> = seen
         .iter()
         .filter(|target| !runs_patch(target, patch))
-        .map(|target| condition_of(&target.machine, NEEDS_REBOOT))
+        .map(|target| target.machine.condition(NEEDS_REBOOT))
         .collect();
     match reboots.as_deref() {
         Some([]) => {

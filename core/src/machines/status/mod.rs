@@ -2,6 +2,7 @@
 
 pub(super) mod report;
 
+use crate::HasConditions as _;
 use crate::cluster::database;
 use crate::cluster::declares_versions;
 use crate::common::status::set_progress;
@@ -27,7 +28,7 @@ use crate::machines::joining::installation::set_installer_condition;
 use crate::machines::power;
 use crate::machines::rules::pending;
 use crate::talos::address::record_address;
-use crate::talos::membership::{MAINTENANCE, condition_of, ready};
+use crate::talos::membership::{MAINTENANCE, ready};
 use crate::{MachineExt as _, Notice};
 use ichor_crds::conditions::{
     AWAITING_POD_NETWORK, CHANGE_ASSESSED, NEEDS_REBOOT, PAUSED, READY, RECONCILING, STALLED,
@@ -229,7 +230,7 @@ fn is_image_declared(facts: &Facts, cluster: &TalosCluster) -> bool {
     match facts.upkeep.as_ref().and_then(Upkeep::update) {
         Some(update) => update.has_patched_image,
         // The patches were not rendered, so the last result stands.
-        None => condition_of(&facts.machine, VERSIONS_DIFFER).is_some(),
+        None => facts.machine.condition(VERSIONS_DIFFER).is_some(),
     }
 }
 

@@ -3,6 +3,7 @@
 use super::undone::{only, sent};
 use super::upkeep::{SYSCTL, joined, member, outcome, spec};
 use super::*;
+use crate::HasConditions as _;
 use crate::config::links::{Link, Links};
 use crate::last_change::{ChangeState, Failure, Release};
 use crate::talos::controllers::{self, Event};
@@ -158,7 +159,7 @@ impl Worker {
     }
 
     fn says(&self, kind: &str) -> String {
-        let condition = condition_of(&self.machine, kind);
+        let condition = self.machine.condition(kind);
         condition.map_or(String::new(), |found| {
             format!("{}: {}", found.reason, found.message)
         })
@@ -511,7 +512,7 @@ fn an_address_on_a_missing_link_warns_with_the_links_of_the_machine() {
         let mut facts = member(joined("controlplane"), "", "");
         facts.checks.links = Fetched::Found(Links::of(&config, &links));
         facts.machine.status = Some(reported(&facts).status);
-        let warning = condition_of(&facts.machine, LINK_MISSING);
+        let warning = facts.machine.condition(LINK_MISSING);
         let lists_links = warning.is_some_and(|found| found.message.ends_with(": enp1s0, enp2s0"));
         assert_eq!(lists_links, is_missing, "{interface}");
         assert_eq!(needs_links(&facts), is_missing, "{interface}");

@@ -2,7 +2,7 @@
 
 use super::upkeep::{SYSCTL, between, joined, member, objects, outcome};
 use super::*;
-use crate::machines::condition_of;
+use crate::HasConditions as _;
 use ichor_crds::conditions::LOCKED_OUT;
 
 fn rule(name: &str, ports: &str, ingress: &str) -> String {
@@ -103,7 +103,7 @@ fn a_leader_that_cannot_reach_its_own_machine_names_the_way_out_and_no_removal()
         silent.leader.node = Some(node.to_owned());
         silent.leader.pod = Some("ichor-abc".to_owned());
         silent.machine.status = Some(reported(&silent).status);
-        let advice = condition_of(&silent.machine, LOCKED_OUT);
+        let advice = silent.machine.condition(LOCKED_OUT);
         assert_eq!(
             advice.is_some_and(|advice| advice.message.contains("kubectl delete pod ichor-abc")),
             is_own

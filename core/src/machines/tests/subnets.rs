@@ -3,6 +3,7 @@
 use super::undone::sent;
 use super::upkeep::{SYSCTL, joined, member, outcome, spec, upkeep};
 use super::*;
+use crate::HasConditions as _;
 use crate::config::links::{Address, Link, Network};
 use crate::config::risks::subnet_lists_of_boot;
 use crate::last_change::LastChange;
@@ -316,7 +317,7 @@ fn an_accepted_list_without_an_address_stays_a_warning() {
         assert!(needs_subnets(&facts), "{read:?}");
         facts.checks.subnets = Some(read);
         machine.status = Some(reported(&facts).status);
-        assert_eq!(condition_of(&machine, OUTSIDE_SUBNETS).is_some(), is_warned);
+        assert_eq!(machine.condition(OUTSIDE_SUBNETS).is_some(), is_warned);
     }
     assert!(!needs_subnets(&accepted(joined("worker"), &wrong)));
 }

@@ -5,10 +5,11 @@
 
 use super::declaration::{Class, Kind, Scope, Verb};
 use super::{Cluster, Planner, node};
+use crate::HasConditions as _;
 use crate::common::text::namespace_flag;
 use crate::operations::endpoint::is_down;
 use crate::operations::steps::{Step, Terms, volumes};
-use crate::talos::membership::{condition_of, is_running};
+use crate::talos::membership::is_running;
 use ichor_crds::conditions::LOCKED_OUT;
 use ichor_crds::{MachineOperationStatus, ReplaceControlPlane, TalosMachine};
 
@@ -59,7 +60,7 @@ impl Planner for Stage<'_> {
         if self.terms().is_gone {
             return None;
         }
-        if let Some(lockout) = condition_of(old, LOCKED_OUT) {
+        if let Some(lockout) = old.condition(LOCKED_OUT) {
             return Some(lockout.message.clone());
         }
         let has_joined = find_machine(cluster, &self.block.replacement).is_some_and(is_running);
