@@ -86,12 +86,9 @@ fn a_healthy_control_plane_whose_change_was_undone_lets_a_worker_go_first() {
     let undone = judged(member(changed.clone(), "", SYSCTL));
     let released = judged(sick(undone.clone(), "", ""));
     let unhealthy = judged(sick(changed, SYSCTL, SYSCTL));
-    for (what, facts, want) in [
-        ("undone", member(undone.clone(), "", label), Rank::Later),
-        ("released", member(released, "", label), Rank::Later),
-        ("still down", sick(undone, "", label), Rank::First),
-        ("not undone", member(unhealthy, SYSCTL, label), Rank::First),
-    ] {
-        assert_eq!(sent(&facts).turn.expect("a turn").rank, want, "{what}");
-    }
+    let rank = |facts| sent(&facts).turn.expect("a turn").rank;
+    assert_eq!(rank(member(undone.clone(), "", label)), Rank::Later);
+    assert_eq!(rank(member(released, "", label)), Rank::Later);
+    assert_eq!(rank(sick(undone, "", label)), Rank::First);
+    assert_eq!(rank(member(unhealthy, SYSCTL, label)), Rank::First);
 }

@@ -135,7 +135,7 @@ fn cases() -> Vec<(&'static str, Facts)> {
         |patch: &str| sick(unhealthy(), SYSCTL, &format!("{OTHER_VALUE}\n---\n{patch}"));
     let mut confirmed = changed(BLOCK);
     LastChange::edit(confirmed.status.get_or_insert_default(), |last| {
-        last.tried = None
+        last.tried = None;
     });
     vec![
         ("Unchanged", member(joined("worker"), "", "")),
