@@ -39,12 +39,6 @@ pub async fn resume(args: &ResumeArgs) -> anyhow::Result<Outcome> {
     let found = find_operation(&client, kube.namespace(), &args.operation.name).await?;
     refuse_completed(&found)?;
     ensure!(
-        State::of(&found) != State::Copied,
-        "{} is an inactive copy, which a resume does not start. {}",
-        resource_name(&found),
-        State::Copied.next(&found)
-    );
-    ensure!(
         State::of(&found) != State::Unconfirmed || failure(&found).is_some(),
         "{} is not paused, but waits for a confirmation. {}",
         resource_name(&found),
@@ -58,7 +52,13 @@ pub async fn resume(args: &ResumeArgs) -> anyhow::Result<Outcome> {
     let waits = message(&found).filter(|_| {
         !args.now && State::of(&found) == State::Working && Kind::of(&found.spec).is_rollout()
     });
+    let is_copy = State::of(&found) == State::Copied;
     let text = match (failure(&found), waits) {
+        _ if is_copy => format!(
+            "{} is an inactive copy, which a resume does not start. {}",
+            resource_name(&resumed),
+            State::Copied.next(&resumed)
+        ),
         (Some(reason), _) => format!("re-running the step that failed: {reason}"),
         (None, Some(why)) => format!(
             "{} was not paused, and still waits: {why}. {}",
@@ -69,7 +69,7 @@ pub async fn resume(args: &ResumeArgs) -> anyhow::Result<Outcome> {
     };
     let mut screen = Screen::on_stderr_if(watch.end.output.is_some());
     screen.print(&[Line::step(Label::Request, text)])?;
-    if let Some(warning) = operation::resume_warning(&found) {
+    if !is_copy && let Some(warning) = operation::resume_warning(&found) {
         screen.print(&[Line::step(Label::Warning, warning)])?;
     }
     if State::of(&found) == State::Working

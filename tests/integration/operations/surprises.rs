@@ -142,7 +142,7 @@ async fn a_reset_from_flux_runs_once_although_its_object_is_deleted() -> Result<
     let shown = ["Stalled", "Reconciling", "Failed"].map(|kind| condition(&copy, kind).is_some());
     ensure_eq!(shown, [true, false, false]);
     let resumed = run(kubectl, &["operation", "resume", "repeated"], "").await?;
-    check_output(&resumed, 1, &["inactive copy", "ichor.maesh.dev/copied-"])?;
+    check_output(&resumed, 0, &["inactive copy", "ichor.maesh.dev/copied-"])?;
     ensure_eq!(calls(&target, "Reset"), 1);
 
     // A person can start it, and Flux does not bring the mark back.

@@ -2,6 +2,9 @@
 //!
 //! Unlike a user's health checks, these checks tolerate problems that existed before the rollout,
 //! because some Ceph warnings never clear [storage-no-worse].
+//!
+//! The description of a problem is also its key in `status.storageBaseline`. Released versions have
+//! stored these keys, so they cannot be reworded.
 
 use super::check::Check;
 use crate::common::text::{LINE_MAX, listed, shorten};
