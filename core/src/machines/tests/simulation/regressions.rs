@@ -10,7 +10,8 @@ use super::scenario::Step::{Do, First, Inject, OnlyWorkers, Run};
 use super::scenario::play;
 use super::schedule::Work::{Machine, Operations};
 use super::world::Event::{
-    AddMachine, BlockDrain, Commit, Edit, PowerOff, Reboot, Remove, Repair, Rolling, Upgrade,
+    AddMachine, BlockDrain, Commit, Edit, HideBoot, Pause, PowerOff, Reboot, Remove, Repair,
+    Rolling, Upgrade,
 };
 
 #[test]
@@ -68,19 +69,21 @@ fn a_bad_setting_that_returns_before_its_revert_is_proven_stays_held() {
 #[test]
 fn an_edit_that_looks_undone_does_not_release_what_the_broken_machine_still_runs() {
     play(&[
-        Do(Rolling(true)),
-        Do(Edit(Sysctl, Kills)),
-        Do(Edit(Env, Good)),
-        Run(2),
         Do(Edit(Env, Stalls)),
-        Run(3),
         Do(Commit(Sysctl, Unusable)),
-        Run(14),
+        Run(1),
+        Do(Reboot(3)),
+        Run(7),
         Do(Commit(Sysctl, Good)),
         Inject(NoResponse(3)),
         Run(1),
-        Do(Commit(Sysctl, Good)),
+        Do(Pause(true)),
+        Do(Edit(Label, Good)),
         Run(1),
+        Do(Commit(Sysctl, Absent)),
+        Do(Pause(false)),
+        Do(HideBoot(3)),
+        Run(3),
     ]);
 }
 

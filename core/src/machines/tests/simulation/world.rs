@@ -713,14 +713,15 @@ impl World {
         machine.runs.harm() && !is_running(&machine.object) && self.awaits_drain(index)
     }
 
-    /// Whether a working machine waits for a link that another one has staged after a failed try, and cannot boot because of its drain.
+    /// Whether a working machine waits for a link that another one has staged after a failed try, and cannot boot because of a blocked drain.
     fn awaits_boot_of_link(&self, index: usize) -> bool {
         let changes_link = |next: Patches, runs: Patches| {
             next.changed(runs).any(|at| at == Setting::Link as usize)
         };
-        let is_unconfirmed = self.blocked_drain.is_some_and(|blocked| {
-            let first = &self.machines[blocked];
-            blocked != index
+        let is_unconfirmed = self.existing().any(|other| {
+            let first = &self.machines[other];
+            other != index
+                && self.blocked_drain.is_some()
                 && has_failed_try(&first.object)
                 && changes_link(first.saved, first.runs)
         });
