@@ -88,6 +88,8 @@ fn a_healthy_control_plane_whose_change_was_undone_lets_a_worker_go_first() {
     let unhealthy = judged(sick(changed, SYSCTL, SYSCTL));
     let rank = |facts| sent(&facts).turn.expect("a turn").rank;
     assert_eq!(rank(member(undone.clone(), "", label)), Rank::Later);
+    let edited = SYSCTL.replace('1', "2");
+    assert_eq!(rank(member(undone.clone(), "", &edited)), Rank::Later);
     assert_eq!(rank(member(released, "", label)), Rank::Later);
     assert_eq!(rank(sick(undone, "", label)), Rank::First);
     assert_eq!(rank(member(unhealthy, SYSCTL, label)), Rank::First);

@@ -81,16 +81,16 @@ fn follows_failure(facts: &Facts, update: &Update) -> bool {
 
 /// Ranks the machine by the harm that a bad change would do there.
 fn rank(facts: &Facts, update: &Update) -> Rank {
+    let is_restored = is_restored_control_plane(facts, update);
     let mut unproven = facts
         .others
         .unsettled
         .iter()
         .map(|other| other.object())
-        .chain([&facts.machine])
+        .chain((!is_restored).then_some(&facts.machine))
         .filter_map(unproven_content);
     let is_correction = update.differences.is_empty()
-        || (ChangeState::of(&facts.machine).is_judged()
-            && !is_restored_control_plane(facts, update))
+        || (ChangeState::of(&facts.machine).is_judged() && !is_restored)
         || unproven.any(|change| {
             change.is_touched_by(update)
                 && !change
