@@ -58,9 +58,14 @@ pub fn is_wanted(cluster: &TalosCluster, machine: &TalosMachine, hash: &str) -> 
 /// Returns `status.reboot` of a machine that may reboot now. The specs are checked too, because the
 /// status may not show a recent pause or change of the policy yet.
 fn due_reboot<'a>(cluster: &TalosCluster, machine: &'a TalosMachine) -> Option<&'a RebootRecord> {
+    reboot_record(machine)
+        .filter(|record| may_reboot(cluster, machine) && record.automatic == Some(true))
+}
+
+/// Whether the specs let the policy act on a machine.
+fn may_reboot(cluster: &TalosCluster, machine: &TalosMachine) -> bool {
     let is_paused = cluster.spec.paused == Some(true) || machine.spec.paused == Some(true);
-    let may_reboot = is_rolling(cluster) && !is_paused && machine.is_approved();
-    reboot_record(machine).filter(|record| may_reboot && record.automatic == Some(true))
+    is_rolling(cluster) && !is_paused && machine.is_approved()
 }
 
 /// Returns the ID of the change that a machine has staged, whether it is due or not.

@@ -3,7 +3,7 @@
 //! The policy has started this operation, so nobody is watching it. If the state of the machines
 //! shows how to continue, the operation does so instead of waiting for a resume.
 
-use super::{due_reboot, is_rolling, staged_change};
+use super::{due_reboot, is_rolling, may_reboot, staged_change};
 use crate::common::time::elapsed;
 use crate::last_change::{ChangeState, LastChange, Release, reboot_record};
 use crate::machines::change::gate;
@@ -77,7 +77,7 @@ fn revise(entry: &mut MachineOperationStatus, cluster: &TalosCluster, facts: &Op
             && started.is_some_and(|time| elapsed(time.0, facts.now) < CONSENT);
         let windows = window::applicable(cluster, &facts.operation.spec);
         let is_closed = window::wait_if_closed(windows, facts.now).is_some();
-        if due.is_none() && awaits_verdict(machine, facts) {
+        if due.is_none() && may_reboot(cluster, machine) && awaits_verdict(machine, facts) {
             return;
         }
         if due.is_none() {

@@ -412,3 +412,25 @@ fn the_reboot_policy_boots_a_stuck_machine_into_its_revert() {
     }
     world.require(world.broken().is_empty(), "the revert waits");
 }
+
+#[test]
+fn a_pause_or_a_manual_policy_ends_a_drain_that_awaits_a_verdict() {
+    for event in [Event::Pause(true), Event::Rolling(false)] {
+        let mut world = World::new(0);
+        world.only_workers = true;
+        world.fixed_order = Some(&[]);
+        world.happen(Event::Rolling(true));
+        world.happen(Event::Commit(Setting::Env, Value::Sickens));
+        world.run(2);
+        world.happen(Event::BlockDrain(3));
+        world.happen(Event::Edit(Setting::Env, Value::Good));
+        world.run(1);
+        world.require(
+            world.broken() == [3] && world.request(3).is_some(),
+            "no second drain",
+        );
+        world.happen(event);
+        world.work(vec![schedule::Work::Operations; 3]);
+        world.require(world.request(3).is_none(), "the drain goes on");
+    }
+}
