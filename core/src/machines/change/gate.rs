@@ -260,7 +260,7 @@ fn failed_change_blocker(
     })
 }
 
-/// Whether a machine is on trial with an edit of its failed change, and has not been healthy since.
+/// Whether a machine is on trial with an edit of its failed change.
 fn is_retrying(last: &LastChange) -> bool {
     last.record.verdict() == Some(&Verdict::Retrying) && last.trial.is_some() && !last.was_staged()
 }

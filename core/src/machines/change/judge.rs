@@ -345,7 +345,12 @@ fn record_for_state(
         | ChangeState::Trying
         | ChangeState::Staged
         | ChangeState::Settling => {
-            (last.has_verdict() && is_down(&seen.contact, trial)).then_some(Verdict::Retrying)
+            // The gate holds a correction by this verdict, so one healthy reading must not end it.
+            let is_on_trial = last.record.verdict() == Some(&Verdict::Retrying)
+                && matches!(trial, Trial::Watched(_))
+                && !last.was_staged();
+            let is_still_down = last.has_verdict() && is_down(&seen.contact, trial);
+            (is_on_trial || is_still_down).then_some(Verdict::Retrying)
         }
         ChangeState::Failed(failure) => {
             let known = seen.patches.unwrap_or(last.record.failed_patches());

@@ -241,3 +241,23 @@ fn a_trial_without_a_record_keeps_holding_its_change() {
         .change = Some(id);
     assert!(is_held(&old, "", SYSCTL) && !is_held(&old, "", OTHER_SYSCTL));
 }
+
+#[test]
+fn a_correction_is_not_staged_elsewhere_before_its_trial_has_passed() {
+    let other_value = SYSCTL.replace('1', "2");
+    let mut corrected = judged(sick(changed(SYSCTL), SYSCTL, SYSCTL));
+    let mut status = sent(&sick(corrected.clone(), SYSCTL, &other_value))
+        .report
+        .status;
+    status.trial = Some(Box::default());
+    corrected.status = Some(status);
+    for (trial, want) in [
+        (Trial::Watched(SETTINGS.watch), true),
+        (Trial::Passed, false),
+    ] {
+        let mut facts = member(corrected.clone(), &other_value, &other_value);
+        facts.trial = trial;
+        let with_reboot = format!("{other_value}\n---\n{ENV}");
+        assert_eq!(is_held(&judged(facts), "", &with_reboot), want, "{trial:?}");
+    }
+}
