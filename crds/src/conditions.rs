@@ -55,6 +55,9 @@ pub const UPS_WARNING: &str = "UPSWarning";
 pub const NEEDS_REBOOT: &str = "NeedsReboot";
 /// The effect of the pending change of a TalosMachine follows from that machine's version, disks or lists. Only present while it is true.
 pub const CHANGE_ASSESSED: &str = "ChangeAssessed";
+/// Whether the staged or tried change of a TalosMachine may be from a release before 0.10.0. Only
+/// present while it is false.
+pub const CHANGE_INHERITED: &str = "ChangeInherited";
 /// The leader runs on a TalosMachine, and cannot reach it. Only present while it is true.
 pub const LOCKED_OUT: &str = "LockedOut";
 /// The Bootstrap of a TalosCluster was recorded, but etcd did not start. Only present while it is true.

@@ -4,7 +4,10 @@
 //! `CorrectedInPart`.
 
 use super::{ChangeState, has_failed_try, is_active, reboot_record, trial_record};
-use ichor_crds::TalosMachine;
+use crate::HasConditions as _;
+use ichor_crds::conditions::CHANGE_INHERITED;
+use ichor_crds::{TalosMachine, TalosMachineStatus, condition};
+use k8s_openapi::jiff::Timestamp;
 use serde_json::Value;
 
 /// Length of the ID of a change. The IDs of releases up to 0.4.0 are longer.
@@ -50,4 +53,27 @@ pub fn inherited_trial(machine: &TalosMachine) -> Option<&str> {
 /// up to 0.4.0 left such a status.
 pub fn has_only_failed_try(machine: &TalosMachine) -> bool {
     has_failed_try(machine) && ChangeState::of(machine) == ChangeState::Settled
+}
+
+/// Whether a release up to 0.9.0 may have staged or tried the last change of a machine.
+///
+/// In a few states after a failure, those releases waited for a person, whereas Ichor now reboots or
+/// installs a machine. An inherited change keeps that wait, because upgrading Ichor must not change
+/// a machine.
+pub fn may_have_inherited_change(machine: &TalosMachine) -> bool {
+    machine.condition(CHANGE_INHERITED).is_none()
+}
+
+/// Records that this release stages or tries a change, which ends [`may_have_inherited_change`].
+pub fn note_own_change(status: &mut TalosMachineStatus, now: Timestamp) {
+    let text = "Ichor 0.10.0 or later has staged or tried a change";
+    condition(
+        &mut status.conditions,
+        CHANGE_INHERITED,
+        false,
+        CHANGE_INHERITED,
+        text,
+        None,
+        now,
+    );
 }

@@ -14,7 +14,7 @@ mod tests;
 
 pub use earlier::{
     ID_LENGTH, has_inherited_reboot, has_only_failed_try, inherited_trial, is_staged_on,
-    may_have_inherited_reboot,
+    may_have_inherited_change, may_have_inherited_reboot, note_own_change,
 };
 pub use record::{
     Checks, Content, ControllerWarning, FailedChecks, Failure, Record, Unproven, Verdict,

@@ -156,7 +156,15 @@ export function List<T extends { name: string }>({ label, rows, columns }: ListP
  * Condition types that are not meant for users. Reconciling and Stalled repeat Ready for other
  * tools, and the rest only store data for the controller.
  */
-const HIDDEN_CONDITIONS = ["Reconciling", "Stalled", "ChangeAssessed", "FailedChecks", "FailedPatches", "HadNoNameServer"];
+const HIDDEN_CONDITIONS = [
+  "ChangeInherited",
+  "Reconciling",
+  "Stalled",
+  "ChangeAssessed",
+  "FailedChecks",
+  "FailedPatches",
+  "HadNoNameServer",
+];
 
 /**
  * Lists the conditions of an object. Each message omits the clauses that are in `alreadyShown` or

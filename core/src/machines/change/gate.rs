@@ -14,7 +14,8 @@ use crate::MachineExt as _;
 use crate::config::configuration::{Rendered, Update};
 use crate::last_change::{
     ChangeState, Content, Failure, LastChange, Release, Stated, Verdict, failed_patches,
-    has_failed_try, inherited_trial, is_staged_on, try_record, unproven_content,
+    has_failed_try, inherited_trial, is_staged_on, may_have_inherited_change, try_record,
+    unproven_content,
 };
 use crate::machines::hold::Hold;
 use crate::machines::{Comparison, Facts, Settings};
@@ -123,6 +124,7 @@ pub(crate) fn first_configuration_hold(facts: &Facts, settings: &Settings) -> Op
 fn cannot_try_again(other: &TalosMachine, facts: &Facts) -> bool {
     ChangeState::of(other) == ChangeState::Released(Release::Accepted)
         && has_failed_try(other)
+        && !may_have_inherited_change(other)
         && other.is_control_plane()
         && facts.others.control_planes.iter().any(|third| {
             third.metadata.name != other.metadata.name && is_configured(third) && !is_running(third)

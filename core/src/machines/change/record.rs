@@ -4,9 +4,10 @@
 use super::defects::write_baseline;
 use super::judge::judge;
 use super::observation::Observation;
+use super::reboot::recorded_staged_hash;
 use super::send::{Call, Mode, Sent, on_send};
 use crate::config::configuration::Update;
-use crate::last_change::{ChangeState, LastChange};
+use crate::last_change::{ChangeState, LastChange, note_own_change};
 use crate::machines::{Facts, Settings};
 use ichor_crds::TalosMachineStatus;
 
@@ -43,7 +44,16 @@ pub(crate) fn record_update(
 ) -> TalosMachineStatus {
     let sent = records_for_call(facts, Call::Update(update, mode), settings);
     let mut announced = facts.machine.status.clone().unwrap_or_default();
+    let is_newly_staged_or_tried = match mode {
+        Mode::Apply => false,
+        Mode::TryNetwork | Mode::TryOnlyControlPlane => true,
+        // This function also runs in every reconcile of a change that is already staged.
+        Mode::Stage => recorded_staged_hash(facts) != Some(update.rendered.hash()),
+    };
     for status in [&mut *accepted, &mut announced] {
+        if is_newly_staged_or_tried {
+            note_own_change(status, facts.now);
+        }
         write_baseline(status, facts, sent.transition.follows_failure());
     }
     let tried = LastChange::edit(accepted, |last| {

@@ -3,6 +3,7 @@
 
 use super::rules::{needs_repair, stopped_control_planes};
 use crate::config::configuration::Update;
+use crate::last_change::may_have_inherited_change;
 use crate::machines::change::reboot::{staged_change, was_requested};
 use crate::machines::hold::Hold;
 use crate::machines::{Facts, RebootProgress, Settings, is_rolling};
@@ -38,7 +39,7 @@ fn keeps_quorum(facts: &Facts, settings: &Settings) -> bool {
     let is_one_of_two = facts.machine.is_control_plane() && facts.others.control_planes.len() == 1;
     // Two broken control planes must not wait for each other's reboot while their members of etcd
     // work. The operation asks etcd again before it reboots the machine.
-    let is_repair = needs_repair(facts, settings);
+    let is_repair = needs_repair(facts, settings) && !may_have_inherited_change(&facts.machine);
     !is_one_of_two
         && stopped_control_planes(facts).all(|other| {
             let leader = other.condition(ETCD_HAS_LEADER);

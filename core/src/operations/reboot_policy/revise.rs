@@ -5,7 +5,9 @@
 
 use super::{due_reboot, is_rolling, may_reboot, staged_change};
 use crate::common::time::elapsed;
-use crate::last_change::{ChangeState, LastChange, Release, reboot_record};
+use crate::last_change::{
+    ChangeState, LastChange, Release, may_have_inherited_change, reboot_record,
+};
 use crate::machines::change::gate;
 use crate::operations::entry_flag;
 use crate::operations::kinds::{MACHINES_MAX, canary, one_at_a_time};
@@ -178,7 +180,10 @@ fn may_go_on_without(
         }),
         // The machine has returned and staged another change, but is not due. That lasts if it is
         // powered off, or if it waits for a stopped control plane that needs a reboot to recover.
-        ChangeState::Staged if machine.boot_id() != entry.boot_id.as_deref() => {
+        ChangeState::Staged
+            if machine.boot_id() != entry.boot_id.as_deref()
+                && !may_have_inherited_change(machine) =>
+        {
             is_powered_off(machine)
                 || others.any(|other| {
                     other.is_control_plane()

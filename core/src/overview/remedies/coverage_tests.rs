@@ -26,7 +26,7 @@ const WITHOUT_STEP: [WithoutStep; 10] = [
     WithoutStep {
         source: "types",
         remedy_in_message: "ServersUnreachable SnapshotMissing Stale UnmanagedNodes",
-        never_asks: "AwaitingPodNetwork ChangeAssessed ChangeFailed Cilium Complete EtcdHasLeader EtcdWiped \
+        never_asks: "AwaitingPodNetwork ChangeAssessed ChangeFailed ChangeInherited Cilium Complete EtcdHasLeader EtcdWiped \
             Failed FailedChecks FailedPatches HadNoNameServer Healthy InstallerFailed MachineOff \
             MainsPower NeedsManualAction NeedsReboot Overdue Ready Reconciling Removal Replaces \
             RolloutBlocked Shutdown Stalled StoreInCluster UnsafeToReboot UPSWarning UUIDMismatch \

@@ -5,6 +5,7 @@ use super::world::World;
 use crate::last_change::ChangeState;
 use crate::last_change::is_trying;
 use crate::machines::Stored;
+use ichor_crds::conditions::CHANGE_INHERITED;
 use ichor_crds::{TalosMachine, TalosMachineStatus, TalosOperation};
 
 /// The record of a call whose outcome is not stored yet.
@@ -89,8 +90,13 @@ impl World {
         &mut self,
         index: usize,
         read: &TalosMachine,
-        status: TalosMachineStatus,
+        mut status: TalosMachineStatus,
     ) -> anyhow::Result<()> {
+        if self.inherits_changes {
+            status
+                .conditions
+                .retain(|condition| condition.type_ != CHANGE_INHERITED);
+        }
         let is_late = self.fault(Fault::Stale(index, self.serving), 15);
         anyhow::ensure!(
             read.status == self.machines[index].object.status,

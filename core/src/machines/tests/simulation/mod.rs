@@ -434,3 +434,20 @@ fn a_pause_or_a_manual_policy_ends_a_drain_that_awaits_a_verdict() {
         world.require(world.request(3).is_none(), "the drain goes on");
     }
 }
+
+#[test]
+fn an_inherited_staged_change_stays_inherited_until_an_edit() {
+    let is_inherited =
+        |world: &World| crate::last_change::may_have_inherited_change(&world.machines[3].object);
+    let mut world = World::new(0);
+    world.inherits_changes = true;
+    world.happen(Event::Edit(Setting::Env, Value::Good));
+    world.run(LONG);
+    world.inherits_changes = false;
+    world.happen(Event::Restart);
+    world.run(LONG);
+    assert!(is_inherited(&world));
+    world.happen(Event::Edit(Setting::Label, Value::Good));
+    world.run(LONG);
+    assert!(!is_inherited(&world));
+}

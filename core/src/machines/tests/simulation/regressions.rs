@@ -7,12 +7,14 @@ use super::scenario::Fault::{
     EditInSecret, Fails, KilledBeforeCall, MoreEdits, NoResponse, OldSources, Stale,
 };
 use super::scenario::Step::{Do, First, Inject, OnlyWorkers, Run};
-use super::scenario::play;
+use super::scenario::{play, play_unless_inherited};
 use super::schedule::Work::{Machine, Operations};
 use super::world::Event::{
     AddMachine, BlockDrain, Commit, Edit, HideBoot, Pause, PowerOff, Reboot, Remove, Repair,
     Rolling, Upgrade,
 };
+
+const STUCK: &str = "a correction does not get through";
 
 #[test]
 fn the_fault_of_a_try_that_locked_ichor_out_does_not_hide_that_of_the_next() {
@@ -185,63 +187,75 @@ fn a_stale_store_does_not_drop_a_staged_correction() {
 
 #[test]
 fn the_reboot_policy_leaves_a_machine_that_waits_for_a_stuck_control_plane() {
-    play(&[
-        Do(Rolling(true)),
-        Do(Edit(Env, Stalls)),
-        Run(2),
-        Do(Edit(Env, Kills)),
-        Run(4),
-        Do(Upgrade),
-        Run(3),
-        Do(Repair),
-        Run(4),
-        Do(Edit(Env, Good)),
-    ]);
+    play_unless_inherited(
+        STUCK,
+        &[
+            Do(Rolling(true)),
+            Do(Edit(Env, Stalls)),
+            Run(2),
+            Do(Edit(Env, Kills)),
+            Run(4),
+            Do(Upgrade),
+            Run(3),
+            Do(Repair),
+            Run(4),
+            Do(Edit(Env, Good)),
+        ],
+    );
 }
 
 #[test]
 fn the_reboot_policy_leaves_a_failed_worker_that_is_powered_off() {
-    play(&[
-        OnlyWorkers,
-        Do(Rolling(true)),
-        Do(Edit(Env, Sickens)),
-        Run(7),
-        Do(Edit(Env, Kills)),
-        First(&[Operations, Operations, Operations]),
-        Run(1),
-        Do(PowerOff(3)),
-        First(&[]),
-        Do(Edit(Env, Good)),
-    ]);
+    play_unless_inherited(
+        STUCK,
+        &[
+            OnlyWorkers,
+            Do(Rolling(true)),
+            Do(Edit(Env, Sickens)),
+            Run(7),
+            Do(Edit(Env, Kills)),
+            First(&[Operations, Operations, Operations]),
+            Run(1),
+            Do(PowerOff(3)),
+            First(&[]),
+            Do(Edit(Env, Good)),
+        ],
+    );
 }
 
 #[test]
 fn two_broken_control_planes_boot_their_revert_while_etcd_works() {
-    play(&[
-        Do(Rolling(true)),
-        Do(Edit(Env, Sickens)),
-        Run(2),
-        Do(Edit(Sysctl, Unusable)),
-        Do(Reboot(2)),
-        Run(9),
-        Inject(Fails(0, "controller_log")),
-        Run(2),
-    ]);
+    play_unless_inherited(
+        STUCK,
+        &[
+            Do(Rolling(true)),
+            Do(Edit(Env, Sickens)),
+            Run(2),
+            Do(Edit(Sysctl, Unusable)),
+            Do(Reboot(2)),
+            Run(9),
+            Inject(Fails(0, "controller_log")),
+            Run(2),
+        ],
+    );
 }
 
 #[test]
 fn an_accepted_try_that_cannot_be_repeated_holds_no_new_machine() {
-    play(&[
-        Do(Rolling(true)),
-        Do(Edit(Link, Good)),
-        Run(2),
-        Inject(KilledBeforeCall(0)),
-        Run(14),
-        Do(Edit(Env, Kills)),
-        Run(1),
-        Do(AddMachine),
-        Run(1),
-    ]);
+    play_unless_inherited(
+        STUCK,
+        &[
+            Do(Rolling(true)),
+            Do(Edit(Link, Good)),
+            Run(2),
+            Inject(KilledBeforeCall(0)),
+            Run(14),
+            Do(Edit(Env, Kills)),
+            Run(1),
+            Do(AddMachine),
+            Run(1),
+        ],
+    );
 }
 
 #[test]

@@ -45,7 +45,24 @@ pub enum Fault {
 
 /// Plays the steps. Then it reverts all bad settings, and requires that this gets through.
 pub fn play(steps: &[Step]) {
-    let mut world = World::new(0);
+    play_in(World::new(0), steps);
+}
+
+/// Does the same for a wait that release 0.9.0 never ended. With the statuses of that release, the
+/// wait must stay, which breaks the `requirement`.
+pub fn play_unless_inherited(requirement: &str, steps: &[Step]) {
+    play(steps);
+    let inherited = std::panic::catch_unwind(|| {
+        let mut world = World::new(0);
+        world.inherits_changes = true;
+        play_in(world, steps);
+    });
+    let panic = inherited.expect_err("upgrading Ichor has ended the wait");
+    let message = panic.downcast_ref::<String>().expect("a message");
+    assert!(message.contains(requirement), "{message}");
+}
+
+fn play_in(mut world: World, steps: &[Step]) {
     world.fixed_order = Some(&[]);
     for step in steps {
         match *step {

@@ -170,6 +170,8 @@ pub struct World {
     /// The name of the request that is being served.
     pub serving: &'static str,
     pub only_workers: bool,
+    /// Whether every status looks as if release 0.9.0 had stored it.
+    pub inherits_changes: bool,
     pub blocked_drain: Option<usize>,
     /// Whether changes and operations look at each other [one-control-plane-at-a-time].
     pub looks_beside: bool,
@@ -207,6 +209,7 @@ impl World {
             blocked_drain: None,
             script: Random::new(!seed),
             only_workers: seed % 3 == 1,
+            inherits_changes: false,
             cluster: cluster(),
             patches: Patches::default(),
             machines: Vec::new(),
