@@ -40,12 +40,12 @@ jobs:
         export ICHOR_RELEASE_IMAGE
         rustup toolchain install
         rustup target add "$TARGET"
-        cargo build --locked --release -p ichor --target "$TARGET"
-        "target/$TARGET/release/ichor" config validate manifests/examples
+        cargo build --locked --profile published -p ichor --target "$TARGET"
+        "target/$TARGET/published/ichor" config validate manifests/examples
     - uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6.0.0
       with:
         name: ${{ matrix.platform }}
-        path: target/${{ matrix.target }}/release/ichor
+        path: target/${{ matrix.target }}/published/ichor
         if-no-files-found: error
   publish:
     needs: [test, build]
