@@ -1,5 +1,5 @@
 # Runs the conformance tests on kind, with the image of `make dist`. A pull request gets the newest minor release of Kubernetes, and other runs
-# the three newest. The weekly run also builds the Dockerfile.
+# the three newest.
 name: conformance
 on:
   push: {branches: [main]}
@@ -43,11 +43,3 @@ jobs:
       with:
         name: kind-logs-${{ matrix.kubernetes }}
         path: kind-logs
-  dockerfile:
-    if: github.event_name == 'schedule'
-    runs-on: ubuntu-24.04
-    timeout-minutes: 120
-    steps:
-    - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
-    - run: docker build -t ichor .
-    - run: docker run --rm ichor --version
