@@ -285,10 +285,15 @@ impl Sending<'_> {
     }
 
     fn correction(&self) -> Sent {
-        let content = self
-            .earlier
-            .followed_by(self.update)
-            .limited_to_sections_of(&self.earlier);
+        // A revert that is still on trial may have repaired the machine. This update may then break
+        // it anew, so all of it is recorded.
+        let follows_revert = self.earlier.is_empty()
+            && self.mode == Mode::Apply
+            && matches!(self.trial, Trial::Watched(_));
+        let mut content = self.earlier.followed_by(self.update);
+        if !follows_revert {
+            content = content.limited_to_sections_of(&self.earlier);
+        }
         if content.is_empty() {
             return self.revert(SendTransition::RevertOfFailure, Some(Verdict::Corrected));
         }

@@ -261,3 +261,18 @@ fn a_correction_is_not_staged_elsewhere_before_its_trial_has_passed() {
         assert_eq!(is_held(&judged(facts), "", &with_reboot), want, "{trial:?}");
     }
 }
+
+#[test]
+fn an_edit_is_recorded_while_a_revert_may_have_repaired_the_machine() {
+    let mut reverted = judged(sick(changed(SYSCTL), SYSCTL, SYSCTL));
+    reverted.status = Some(sent(&sick(reverted.clone(), SYSCTL, "")).report.status);
+    for (trial, want) in [
+        (Trial::Watched(SETTINGS.watch), true),
+        (Trial::Failed, false),
+    ] {
+        let mut facts = sick(reverted.clone(), "", &SYSCTL.replace('1', "2"));
+        facts.trial = trial;
+        let record = sent(&facts).report.status.unproven_change;
+        assert_eq!(record.is_some(), want, "{trial:?}");
+    }
+}

@@ -4,6 +4,7 @@
 use super::{Finding, Hold, texts};
 use crate::cluster::volumes::unconfirmed;
 use crate::common::text::{LINE_MAX, shorten};
+use crate::last_change::LastChange;
 use crate::operations::steps::{Step, Task, volumes};
 use crate::operations::withdrawal::is_automatic;
 use crate::operations::{Halt, Kind, OperationFacts, Report, Settings, halted};
@@ -23,8 +24,9 @@ pub(super) const FINDINGS_MAX: usize = 256;
 /// Whether the checks must run before a task goes on.
 ///
 /// They run before the first step of a machine. After that, the machine is finished without further
-/// checks, with two exceptions. An edit may change the image while it is being pulled. And a wipe
-/// that has only checked its volumes may have waited for days.
+/// checks, with three exceptions. An edit may change the image while it is being pulled. A wipe
+/// that has only checked its volumes may have waited for days. And while a rollout waits, the change
+/// that its machine has staged may fail elsewhere [one-gate].
 pub fn needs_preflight(task: &Task) -> bool {
     let entry = &task.entry;
     let chosen_image = || {
@@ -34,7 +36,17 @@ pub fn needs_preflight(task: &Task) -> bool {
     };
     let has_new_image = entry.step.as_deref() == Some(Step::PullImage.id())
         && (entry.image.is_none() || entry.image != chosen_image());
-    entry.phase == MachineOperationPhase::Pending || has_new_image || is_at_first_check(entry)
+    // The reboot policy skips such a machine by itself.
+    let would_boot_failure = task.terms.is_rollout
+        && task.reboots()
+        && task.terms.staged.is_none()
+        && entry.recorded_request.is_none()
+        && entry.step.as_deref() != Some(Step::Uncordon.id())
+        && LastChange::of(&task.machine).unsafe_to_reboot.is_some();
+    entry.phase == MachineOperationPhase::Pending
+        || has_new_image
+        || would_boot_failure
+        || is_at_first_check(entry)
 }
 
 /// Whether a wipe is still checking its volumes, and has not asked Longhorn to move replicas.

@@ -382,3 +382,17 @@ fn a_failed_read_does_not_make_a_staged_failure_safe_to_boot() {
         Run(2),
     ]);
 }
+
+#[test]
+fn a_begun_upgrade_does_not_boot_a_change_that_has_failed_meanwhile() {
+    play(&[
+        Do(Edit(Env, Kills)),
+        Run(2),
+        Do(Upgrade),
+        Run(2),
+        Do(Reboot(1)),
+        Run(14),
+        Do(Repair),
+        Run(6),
+    ]);
+}
