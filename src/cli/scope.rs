@@ -76,9 +76,9 @@ pub fn parse(
     let takes_positionals = command.get_positionals().next().is_some();
     if takes_cluster
         && !takes_positionals
-        && let Some(matches) = parse_with_bare_cluster(&program, &args, position)
+        && let Some(parsed) = parse_with_bare_cluster(&program, &args, position)
     {
-        return Ok(matches);
+        return parsed;
     }
     if let Some(hint) = hint_for_mistake(&program, &args) {
         return program
@@ -134,27 +134,29 @@ fn parse_with_default_cluster(
 }
 
 /// Parses a command line such as `ichor status prod`, by turning the one word that clap does not
-/// expect into `--cluster=prod`. Returns `None` if there is no such word, or parsing still fails.
+/// expect into `--cluster=prod`. Returns `None` if there is no such word, or it names no cluster.
 /// `position` is the index of the first word after the subcommand.
 fn parse_with_bare_cluster(
     program: &Command,
     args: &[OsString],
     position: usize,
-) -> Option<ArgMatches> {
+) -> Option<Result<ArgMatches, clap::Error>> {
     let error = program
         .clone()
         .try_get_matches_from(args)
         .err()
         .filter(|error| error.kind() == ErrorKind::UnknownArgument)?;
     let name = error.get(ContextKind::InvalidArg)?.to_string();
+    names::object(&name).ok()?;
     // The word may occur twice, as in `ichor status -n lab lab`, so try each position.
     (position..args.len())
         .filter(|index| args[*index] == *name)
-        .find_map(|index| {
+        .map(|index| {
             let mut completed = args.to_vec();
             completed[index] = format!("--cluster={name}").into();
-            program.clone().try_get_matches_from(completed).ok()
+            program.clone().try_get_matches_from(completed)
         })
+        .min_by_key(Result::is_err)
 }
 
 /// Returns a hint if the command line has one of the common mistakes.
@@ -388,6 +390,8 @@ mod tests {
         }
         for (line, want) in [
             ("status a b", "unexpected"),
+            ("status lab --timeout 5s", "--watch"),
+            ("status lab -w", "'-w'"),
             ("status --typo", "unexpected"),
             ("machine shutdown a", "power-off"),
             ("operation accept a", "operation confirm"),

@@ -104,7 +104,7 @@ impl Step {
 impl From<Advice> for Step {
     fn from(advice: Advice) -> Self {
         Self {
-            command: Some(Command::Line(advice.command)),
+            command: advice.command.map(Command::Line),
             ..Self::say(advice.text)
         }
     }

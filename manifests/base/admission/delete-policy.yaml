@@ -91,7 +91,7 @@ spec:
       'To stop using Ichor and keep all machines as they are: ichor cluster leave ' + string(variables.spec.?clusterRef.?name.orValue('')) +
       '. To wipe and remove this one: ichor machine remove ' + variables.called + '. To delete only the TalosMachine: kubectl annotate talosmachine ' +
       oldObject.metadata.name + ' -n ' + request.namespace + ' ichor.maesh.dev/abandon=true, then delete it' +
-      '. That leaves its Node and its member of etcd. To remove those too, only if it is destroyed or stays off: ichor machine remove ' +
+      '. That leaves its Node and its member of etcd. Only if it is destroyed or stays off, remove all three instead: ichor machine remove ' +
       variables.called + ' --unreachable'
   - expression: >-
       variables.ends || request.resource.resource != 'talosclusters' ||

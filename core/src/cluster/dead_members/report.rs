@@ -40,13 +40,13 @@ pub struct DeadMember {
     pub address_taken_by: Option<String>,
 }
 
-/// A command that a person may run about a dead member.
+/// One thing that a person may do about a dead member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Advice {
-    /// When to run the command.
+    /// What to do, or when to run the command.
     pub text: String,
     /// The whole command line.
-    pub command: String,
+    pub command: Option<String>,
 }
 
 /// Sets the condition `DeadEtcdMembers`, or removes it if no member is dead.
@@ -136,16 +136,18 @@ impl DeadMembers {
                     "If {} still exists, power it on{place}, and adopt it",
                     member.name
                 ),
-                command: if cluster.is_managed() {
+                command: Some(if cluster.is_managed() {
                     format!("ichor adopt --cluster {name} --add-machine {address}{flag}")
                 } else {
                     format!("ichor adopt --cluster {name}{flag}")
-                },
+                }),
             });
         }
         advice.push(Advice {
             text: "Otherwise, get a talosconfig for the next command".to_owned(),
-            command: format!("ichor talosconfig --cluster {name} --role os:admin{flag}"),
+            command: Some(format!(
+                "ichor talosconfig --cluster {name} --role os:admin{flag}"
+            )),
         });
         let through = self.listed_by;
         advice.extend(self.members.iter().map(|member| Advice {
@@ -153,11 +155,13 @@ impl DeadMembers {
                 "Remove {} from etcd only if it is gone for good",
                 member.name
             ),
-            command: format!(
+            command: Some(format!(
                 "talosctl etcd remove-member {} -e {through} -n {through}",
                 member.id
-            ),
+            )),
         }));
+        // A command for kubectl could reach the cluster in which Ichor runs, instead of this one.
+        advice.push(Advice { text: "This report ends within a minute after that. Delete the old Node if it remains, and approve a new machine with --role controlplane".to_owned(), command: None });
         advice
     }
 
@@ -166,7 +170,10 @@ impl DeadMembers {
         let steps = self
             .advice(cluster)
             .into_iter()
-            .map(|advice| format!("{}: {}", advice.text, advice.command));
+            .map(|advice| match advice.command {
+                Some(command) => format!("{}: {command}", advice.text),
+                None => advice.text,
+            });
         std::iter::once(self.describe()).chain(steps).collect()
     }
 }

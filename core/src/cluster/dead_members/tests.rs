@@ -143,7 +143,7 @@ fn only_an_unfinished_request_is_removing_a_member() {
 }
 
 #[test]
-fn the_advice_survives_the_status_and_ends_with_the_removal() {
+fn the_advice_survives_the_status_and_has_the_adoption_first() {
     let mut cluster: TalosCluster = from_value(json!({
         "metadata": {"name": "prod", "namespace": "lab"},
         "spec": {
@@ -166,6 +166,7 @@ fn the_advice_survives_the_status_and_ends_with_the_removal() {
             "If cp-3 still exists, power it on, and adopt it: ichor adopt --cluster prod --add-machine 10.5.0.3 -n lab",
             "Otherwise, get a talosconfig for the next command: ichor talosconfig --cluster prod --role os:admin -n lab",
             "Remove cp-3 from etcd only if it is gone for good: talosctl etcd remove-member 0000000000000003 -e 10.5.0.1 -n 10.5.0.1",
+            "This report ends within a minute after that. Delete the old Node if it remains, and approve a new machine with --role controlplane",
         ]
     );
 

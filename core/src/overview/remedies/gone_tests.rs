@@ -31,7 +31,7 @@ fn a_cluster_with_a_dead_member_is_not_called_healthy() {
         "{advice}"
     );
     assert!(
-        advice.ends_with("remove-member 3 -e 10.5.0.2 -n 10.5.0.2"),
+        advice.contains("remove-member 3 -e 10.5.0.2 -n 10.5.0.2"),
         "{advice}"
     );
 }

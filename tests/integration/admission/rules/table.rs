@@ -224,7 +224,7 @@ fn machines() -> Vec<Row> {
             "an approved machine cannot be deleted without the annotation abandon",
             Attempt::Delete(NEW),
             Attempt::Delete(WORKER),
-            "(worker-1) is an approved machine of cluster prod and cannot be deleted: it would keep running with the keys of the cluster. To stop using Ichor and keep all machines as they are: ichor cluster leave prod. To wipe and remove this one: ichor machine remove worker-1. To delete only the TalosMachine: kubectl annotate talosmachine 9f0c0000-0042-3510-8052-b4c04f463135 -n ichor-system ichor.maesh.dev/abandon=true, then delete it. That leaves its Node and its member of etcd. To remove those too, only if it is destroyed or stays off: ichor machine remove worker-1 --unreachable",
+            "(worker-1) is an approved machine of cluster prod and cannot be deleted: it would keep running with the keys of the cluster. To stop using Ichor and keep all machines as they are: ichor cluster leave prod. To wipe and remove this one: ichor machine remove worker-1. To delete only the TalosMachine: kubectl annotate talosmachine 9f0c0000-0042-3510-8052-b4c04f463135 -n ichor-system ichor.maesh.dev/abandon=true, then delete it. That leaves its Node and its member of etcd. Only if it is destroyed or stays off, remove all three instead: ichor machine remove worker-1 --unreachable",
         ),
         row(
             kind,

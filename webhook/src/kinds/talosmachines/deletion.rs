@@ -63,7 +63,7 @@ pub(super) fn deny_deletion(snapshot: &Snapshot) -> Option<String> {
         .as_ref()
         .map_or("no cluster", |cluster| &cluster.name);
     Some(format!(
-        "TalosMachine {name:?} ({called}) is an approved machine of cluster {cluster} and cannot be deleted: it would keep running with the keys of the cluster. To stop using Ichor and keep all machines as they are: ichor cluster leave {cluster}{flag}. To wipe and remove this one: ichor machine remove {called}{flag}. To delete only the TalosMachine: kubectl annotate talosmachine {name} -n {namespace} {ABANDON}=true, then delete it. That leaves its Node and its member of etcd. To remove those too, only if it is destroyed or stays off: ichor machine remove {called} --unreachable{flag}"
+        "TalosMachine {name:?} ({called}) is an approved machine of cluster {cluster} and cannot be deleted: it would keep running with the keys of the cluster. To stop using Ichor and keep all machines as they are: ichor cluster leave {cluster}{flag}. To wipe and remove this one: ichor machine remove {called}{flag}. To delete only the TalosMachine: kubectl annotate talosmachine {name} -n {namespace} {ABANDON}=true, then delete it. That leaves its Node and its member of etcd. Only if it is destroyed or stays off, remove all three instead: ichor machine remove {called} --unreachable{flag}"
     ))
 }
 
