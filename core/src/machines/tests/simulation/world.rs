@@ -156,6 +156,7 @@ struct Failure {
     is_by_operation: bool,
 }
 
+#[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
 pub struct World {
     pub seed: u64,
     pub random: Random,
