@@ -9,6 +9,8 @@ use ichor_ground::forward::Forward;
 use ichor_ground::{ControlPlane, Kubectl, eventually};
 use ichor_simulator::pki::{Authority, Bundle};
 use ichor_simulator::{Fleet, FleetSpec, Subnet, bind_control, serve_control};
+use k8s_openapi::api::core::v1::Node;
+use kube::Api;
 use serde_json::{Value, json};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -45,6 +47,14 @@ impl Orphan {
         orphan
             .send(http::Method::POST, "nodes", node.to_string())
             .await?;
+        // A Node that registers between the inspection and the consent makes Ichor refuse the wipe.
+        if let Some(ground) = &cluster.ground {
+            let nodes: Api<Node> = Api::all(ground.plane.client().await?);
+            eventually("the orphan's Node", async || {
+                Ok(nodes.get_opt("orphan").await?)
+            })
+            .await?;
+        }
         Ok(orphan)
     }
 

@@ -187,7 +187,7 @@ pub async fn add_cluster(admin: &Kubectl, name: &str) -> Result<()> {
     admin.delete_bundle(name).await
 }
 
-/// Returns a TalosCluster and its Secret.
+/// Returns a TalosCluster and its Secret. A controller may dial the endpoint, so that is a closed port on loopback.
 pub fn talos_cluster(name: &str, bundle: &str) -> String {
     let secret = json!({
         "apiVersion": "v1", "kind": "Secret", "metadata": {"name": format!("{name}-bundle"), "namespace": NAMESPACE},
@@ -197,7 +197,7 @@ pub fn talos_cluster(name: &str, bundle: &str) -> String {
         "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosCluster",
         "metadata": {"name": name, "namespace": NAMESPACE},
         "spec": {
-            "endpoint": "https://10.0.0.1:6443", "talosVersion": "v1.13.5", "kubernetesVersion": "v1.35.4",
+            "endpoint": "https://127.0.0.1:1", "talosVersion": "v1.13.5", "kubernetesVersion": "v1.35.4",
             "secretsBundleRef": {"name": format!("{name}-bundle")}, "kubernetesAccess": "self",
         },
     });
