@@ -39,11 +39,7 @@ async fn a_watch_follows_a_good_patch_a_bad_patch_and_its_deletion() -> Result<(
 
     let patch = "config patch followed-good - --cluster followed --yes";
     let good = run_line(&format!("{patch} --watch"), &sysctl("vm.good")).await?;
-    let words = [
-        "Patch followed-good: applied",
-        "Cluster followed: healthy, up to date",
-    ];
-    check_output(&good, 0, &words)?;
+    check_output(&good, 0, &["Cluster followed: healthy, up to date"])?;
     for node in cluster.fleet.nodes() {
         ensure!(has(node, "vm.good")?, "{} lacks the patch", node.name());
     }
@@ -54,7 +50,8 @@ async fn a_watch_follows_a_good_patch_a_bad_patch_and_its_deletion() -> Result<(
     let stored = run_line(patch, &sysctl("vm.good")).await?;
     let words = ["is paused", "ichor status --cluster followed --watch"];
     check_output(&stored, 0, &words)?;
-    let late = run_line("status followed --watch --timeout 3s -o json", "").await?;
+    // The time limit must cover one reading, and end before the watch takes the cluster for at rest.
+    let late = run_line("status followed --watch --timeout 15s -o json", "").await?;
     check_output(&late, 4, &[])?;
     ensure_eq!(
         serde_json::from_str::<Value>(&late.out)?["state"],

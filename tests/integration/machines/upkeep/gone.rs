@@ -6,7 +6,7 @@ use crate::cli::terminal::{check_order, check_output, one_line, run};
 use crate::machines::machine;
 use crate::released::talos_client;
 use anyhow::{Context as _, Result, bail, ensure};
-use futures::{StreamExt as _, TryStreamExt as _};
+use futures::StreamExt as _;
 use ichor_core::HasConditions as _;
 use ichor_crds::ABANDON;
 use ichor_crds::conditions::DEAD_ETCD_MEMBERS;
@@ -30,10 +30,16 @@ pub(super) async fn without_dead_members(
     let client = ground().await?.plane.client().await?;
     let clusters = kube::Api::<ichor_crds::TalosCluster>::all(client);
     let named = watcher::Config::default().fields(&format!("metadata.name={cluster}"));
-    let mut versions = watcher(clusters, named).applied_objects().boxed();
+    let mut versions = watcher(clusters, named)
+        .default_backoff()
+        .applied_objects()
+        .boxed();
     let reported = async {
-        while let Some(version) = versions.try_next().await? {
-            ensure_eq!(version.condition(DEAD_ETCD_MEMBERS), None);
+        while let Some(version) = versions.next().await {
+            // After an error, the watcher starts again by itself.
+            if let Ok(version) = version {
+                ensure_eq!(version.condition(DEAD_ETCD_MEMBERS), None);
+            }
         }
         bail!("the watch has ended")
     };
@@ -191,11 +197,12 @@ async fn an_abandoned_member_is_named_until_a_person_removes_it(
         "only if it is gone for good",
         &command,
     ];
-    check_output(
-        &prints("ichor status rebuilt", &advice).await?,
-        3,
-        &["degraded"],
-    )?;
+    eventually("the status of a degraded cluster", async || {
+        let status = paste("ichor status rebuilt", "").await?;
+        check_order(&status, &advice)?;
+        check_output(&status, 3, &["degraded"]).map(Some)
+    })
+    .await?;
     prints("ichor etcd status rebuilt", &advice).await?;
     prints("ichor cluster show rebuilt", &advice).await?;
     cancel_when_it_says(
