@@ -4,6 +4,7 @@
 use super::minute;
 use crate::OperationExt as _;
 use crate::common::requester::Requester;
+use crate::git::tools::Tool;
 use crate::operations::reboot_policy::is_policy_reboot;
 use crate::operations::steps::Step;
 use crate::operations::{
@@ -36,6 +37,8 @@ pub struct Activities {
     pub(super) passes_pause: BTreeSet<String>,
     /// The names of the machines without which a failed operation would fail again.
     pub(super) needed_for_resume: Vec<String>,
+    /// The tool that applies the operation from Git.
+    pub(super) tool: Option<&'static Tool>,
 }
 
 /// What an operation does or has done to one machine.
@@ -122,6 +125,7 @@ impl Activities {
                 .filter(|class| holds_back(operation, *class))
                 .collect(),
             needed_for_resume: machines_needed_for_resume(operation),
+            tool: Tool::of(&operation.metadata),
             passes_pause: machines_ignoring_pause(operation),
         }
     }

@@ -57,7 +57,7 @@ pub struct Inventory {
     /// The names of the machines that are about to stage a change.
     about_to_stage: BTreeSet<String>,
     /// What each operation does to machines, by the name of the operation.
-    activities: BTreeMap<String, Activities>,
+    pub(super) activities: BTreeMap<String, Activities>,
     /// The items of all objects except clusters and machines, by kind and name.
     pub(super) others: BTreeMap<(&'static str, String), Item>,
     /// The addresses of Nodes without a TalosMachine, by cluster (record 0136).
@@ -320,7 +320,7 @@ impl Inventory {
             return None;
         }
         let text = format!(
-            "its change is staged. Wait with the reboot until these machines have staged theirs: {}",
+            "its change is staged. Wait with the reboot until these machines have got their changes: {}",
             listed(&others)
         );
         Some(Assessment::new(Level::InProgress, CHANGE_PENDING, text))

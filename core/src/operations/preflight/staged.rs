@@ -78,7 +78,7 @@ pub(super) fn not_yet_staged(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
     if !matches!(facts.request(), Request::RollingReboot(_)) {
         return Vec::new();
     }
-    let text = "a change is about to be staged there, and this reboot may miss it. If you wait until the status advises the reboot, a worker can boot the change first";
+    let text = "a change may be about to be staged there, and this reboot may miss it. If you wait until the status advises the reboot, a worker can boot the change first";
     let late = facts
         .machines
         .iter()

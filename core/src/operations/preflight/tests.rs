@@ -825,6 +825,9 @@ fn a_reboot_names_the_machine_that_is_about_to_stage_and_is_not_held() {
         ichor_crds::condition(conditions, kind, is_true, reason, "", None, case.facts.now);
     }
     let plan = texts(&case.in_the_plan()).join("\n");
-    assert!(plan.contains("b: a change is about to be staged"), "{plan}");
+    assert!(
+        plan.contains("b: a change may be about to be staged"),
+        "{plan}"
+    );
     assert!(!case.reconcile());
 }

@@ -1,6 +1,6 @@
 //! Tests the advice about machines that are gone, and about their members of etcd.
 
-use super::tests::{add_operation, status, with};
+use super::tests::{FLUX, add_operation, insert_operation, status, with};
 use crate::overview::tests::{cluster, condition, inventory, machine, now};
 use crate::overview::{Level, sentences};
 use serde_json::json;
@@ -72,4 +72,18 @@ fn a_failed_operation_without_its_machine_is_only_cancelled() {
         );
         assert!(advice.ends_with("ichor operation cancel x"), "{advice}");
     }
+}
+
+#[test]
+fn an_operation_from_git_without_its_machine_is_deleted_in_git() {
+    let object = json!({
+        "metadata": {"name": "x", "labels": {FLUX: "lab"}},
+        "spec": {"clusterRef": {"name": "prod"}, "kind": "powerOff", "node": {"name": "gone", "machine": "gone"}},
+        "status": {"phase": "Paused", "failureReason": "why"},
+    });
+    let mut all = inventory(cluster(), &[machine("a", "Converged")]);
+    insert_operation(&mut all, object);
+    let advice = &status(&all)[0].1;
+    assert!(advice.contains("delete it in Git"), "{advice}");
+    assert!(!advice.contains("operation cancel"), "{advice}");
 }

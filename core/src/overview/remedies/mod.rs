@@ -49,9 +49,12 @@ impl Inventory {
                     "Check the API servers, and that the DNS record {record} points to a running control plane. {GOES_ON}"
                 ))]
             }
-            (OPERATION, _) if self.has_lost_machine(name) => vec![Step::ichor(
+            (OPERATION, _) if self.has_lost_machine(name) => vec![operation::cancel_by_name(
                 "Its machine is no longer approved, so a resume would fail again. To cancel it",
-                format!("operation cancel {name}"),
+                name,
+                self.activities
+                    .get(name)
+                    .and_then(|activities| activities.tool),
             )],
             (OPERATION, _) => self.own_steps(OPERATION, name),
             (PATCH, CHANGE_FAILED) => self.own_steps(PATCH, name),

@@ -204,8 +204,13 @@ fn paused_row(kind: &str, object: &TalosOperation) -> Vec<Step> {
 /// Returns the step that cancels an operation. An operation from Git must be deleted there, because
 /// Flux or Argo CD would create it again.
 fn cancel_step(text: &str, operation: &TalosOperation) -> Step {
-    match Tool::of(&operation.metadata) {
+    cancel_by_name(text, &operation.name_any(), Tool::of(&operation.metadata))
+}
+
+/// Does the same for an operation of which only the name and the `tool` are known.
+pub(super) fn cancel_by_name(text: &str, name: &str, tool: Option<&Tool>) -> Step {
+    match tool {
         Some(tool) => Step::say(format!("{text}, delete it{}", in_git(Some(tool)))),
-        None => Step::ichor(text, format!("operation cancel {}", operation.name_any())),
+        None => Step::ichor(text, format!("operation cancel {name}")),
     }
 }

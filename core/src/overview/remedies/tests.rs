@@ -4,7 +4,7 @@ use crate::overview::*;
 use ichor_crds::{TalosConfigPatch, TalosOperation};
 use serde_json::{Value, json};
 
-const FLUX: &str = "kustomize.toolkit.fluxcd.io/name";
+pub(super) const FLUX: &str = "kustomize.toolkit.fluxcd.io/name";
 
 pub(super) fn with(mut object: Value, conditions: &[Value]) -> Value {
     let all = object["status"]["conditions"].as_array_mut();
@@ -15,6 +15,11 @@ pub(super) fn with(mut object: Value, conditions: &[Value]) -> Value {
 pub(super) fn add_operation(all: &mut Inventory, mut spec: Value, status: &Value) {
     spec["clusterRef"] = json!({"name": "prod"});
     let object = json!({"metadata": {"name": "x"}, "spec": spec, "status": status});
+    insert_operation(all, object);
+}
+
+/// Adds a whole operation, whose name is `x`.
+pub(super) fn insert_operation(all: &mut Inventory, object: Value) {
     let object: TalosOperation = serde_json::from_value(object).expect("an operation");
     let state = operation::State::of(&object);
     let level = if state == operation::State::Working {

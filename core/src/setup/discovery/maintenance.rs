@@ -260,7 +260,7 @@ fn unidentified(place: Place<'_>, seen: &Sighting) -> Finding {
 
 fn other_board(place: Place<'_>, seen: &Sighting, known: &TalosMachine) -> Finding {
     let note = format!(
-        "the machine in maintenance mode at {} is not registered, because it has the UUID of TalosMachine {}, but is a different machine. Found: {}. Known: {}. If parts of the known machine were replaced, delete its TalosMachine, and discovery will create a new one. Otherwise, give the new machine {}",
+        "the machine in maintenance mode at {} is not registered, because it has the UUID of TalosMachine {}, but is a different machine. Found: {}. Known: {}. If parts of the known machine were replaced, abandon and delete its TalosMachine, and discovery will create a new one. Otherwise, give the new machine {}",
         place.address,
         known.name_any(),
         described(&seen.identity),

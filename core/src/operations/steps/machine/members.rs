@@ -69,7 +69,7 @@ pub(super) fn member_to_remove(etcd: &Etcd, terms: &Terms) -> Result<Option<Stri
     }
     if etcd.members.is_empty() {
         let text = if etcd.alone {
-            "it is the only control plane that Ichor knows, so removing it may destroy the cluster"
+            "it is the only control plane that Ichor knows, so removing it may destroy the cluster. If the machine is destroyed, restore etcd on a new one instead (ichor backup restore --help)"
         } else {
             "no control plane lists the members of etcd, so the effect on its quorum is not known"
         };
