@@ -8,14 +8,16 @@
 use super::contact::{Arrival, Contact, arrival};
 use super::reboot::{next_hash, recorded_staged_hash};
 use super::text::{REVERT, describe, try_again};
-use super::tries::running_hash;
-use super::verdict::{has_staged_edit, is_broken, judged_state};
+use super::tries::{running_hash, try_again_of_try};
+use super::verdict::{
+    awaits_verdict, has_fallen_sick_in_boot, has_staged_edit, is_broken, judged_state,
+};
 use crate::MachineExt as _;
 use crate::config::configuration::{Rendered, Update};
 use crate::last_change::{
     ChangeState, Content, Failure, LastChange, Release, Stated, Verdict, failed_patches,
-    has_failed_try, inherited_trial, is_staged_on, may_have_inherited_change, try_record,
-    unproven_content,
+    has_failed_try, inherited_trial, is_staged_on, may_have_inherited_change, staged_hash,
+    try_record, unproven_content,
 };
 use crate::machines::hold::Hold;
 use crate::machines::{Comparison, Facts, Settings};
@@ -51,6 +53,7 @@ pub fn concerns_others(machine: &TalosMachine) -> bool {
     let last = LastChange::of(machine);
     last.state().is_judged()
         || is_retrying(&last)
+        || has_fallen_sick_in_boot(machine)
         || try_record(machine).is_some()
         || failed_inherited_trial(machine).is_some()
 }
@@ -69,7 +72,9 @@ pub fn is_held(facts: &Facts, settings: &Settings) -> bool {
 pub(crate) fn update_hold(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let update = facts.update()?;
     let delivery = Delivery::Update(update, &facts.upkeep.as_ref()?.objects);
-    let blocker = find_blocker(&facts.machine, &delivery, unsettled_others(facts))?;
+    let others = unsettled_others(facts).filter(|other| !cannot_try_again(other, facts));
+    let blocker = find_blocker(&facts.machine, &delivery, others)
+        .or_else(|| pending_verdict_blocker(facts, &delivery))?;
     // A machine that was repaired by hand looks broken until it has recovered. It must be held
     // nevertheless, or it would get its own failed change back, or that of another machine.
     let was_repaired = ChangeState::of(&facts.machine).is_judged()
@@ -108,21 +113,26 @@ pub(crate) fn first_configuration_hold(facts: &Facts, settings: &Settings) -> Op
     facts.waiting()?;
     let has_failed_here = judged_state(facts, settings).failure().is_some();
     let own = has_failed_here.then_some(&facts.machine);
-    let blocker = find_blocker(
-        &facts.machine,
-        &Delivery::First(facts.rendered()?),
-        unsettled_others(facts)
-            .filter(|other| !cannot_try_again(other, facts))
-            .chain(own),
-    )?;
+    let delivery = Delivery::First(facts.rendered()?);
+    let others = unsettled_others(facts).filter(|other| !cannot_try_again(other, facts));
+    let blocker = find_blocker(&facts.machine, &delivery, others.chain(own))
+        .or_else(|| pending_verdict_blocker(facts, &delivery))?;
     Some(hold_for(facts, blocker, settings))
 }
 
 /// Whether a person has accepted the failed try of a control plane, which cannot repeat it because
-/// another control plane is stopped. A new machine would wait for that try without an end, although
-/// it may be the replacement of the stopped one.
+/// another control plane is stopped. Other machines would wait for that try without an end, even
+/// the replacement of the stopped one.
 fn cannot_try_again(other: &TalosMachine, facts: &Facts) -> bool {
-    ChangeState::of(other) == ChangeState::Released(Release::Accepted)
+    let state = ChangeState::of(other);
+    // A try that went to a broken machine is not in the record of its change, so accepting the try
+    // does not release that record.
+    let is_try_accepted = try_again_of_try(other)
+        .zip(facts.cluster.as_ref().ok())
+        .is_some_and(|(entry, cluster)| cluster.spec.accept.contains(&entry.acceptance()));
+    let is_accepted = state == ChangeState::Released(Release::Accepted)
+        || (is_try_accepted && state.failure().is_none());
+    is_accepted
         && has_failed_try(other)
         && !may_have_inherited_change(other)
         && other.is_control_plane()
@@ -274,24 +284,56 @@ fn retry_blocker(
     delivery: &Delivery<'_>,
     other: &TalosMachine,
 ) -> Option<Blocker> {
-    let last = LastChange::of(other);
-    let retried = &last.unproven()?.content;
-    let would_get = match delivery {
-        Delivery::Update(update, _) => {
-            effect(&update.differences) == Effect::Reboot && retried.is_newly_delivered_by(update)
-        }
-        Delivery::First(rendered) => {
-            retried.is_partly_in_first_config(rendered, machine.spec.role == other.spec.role)
-        }
-        Delivery::Boot(_) => false,
-    };
-    (is_retrying(&last) && would_get).then(|| Blocker {
+    let waits = is_retrying(&LastChange::of(other)) && gets_without_trial(machine, delivery, other);
+    waits.then(|| Blocker {
         reason: reason::CLUSTER_TRANSITIONING,
         cause: format!(
             "machine {} has yet to become healthy with the correction of a failed change",
             other.label()
         ),
         consent: None,
+    })
+}
+
+/// Blocks a staged update or a first configuration with a part of a change that another machine has
+/// just booted, and is not healthy with. Failed reads or a further edit can delay that verdict.
+///
+/// A machine that has staged its update already is not held, because that would change the statuses
+/// of all machines at each reboot of a rollout. The reboot policy waits for the verdict by itself.
+fn pending_verdict_blocker(facts: &Facts, delivery: &Delivery<'_>) -> Option<Blocker> {
+    let machine = &facts.machine;
+    if let Delivery::Update(update, _) = delivery
+        && staged_hash(machine) == Some(update.rendered.hash())
+    {
+        return None;
+    }
+    let name = unsettled_others(facts)
+        .filter(|other| {
+            awaits_verdict(other, facts.now) && gets_without_trial(machine, delivery, other)
+        })
+        .map(TalosMachine::label)
+        .min()?;
+    Some(Blocker {
+        reason: reason::CLUSTER_TRANSITIONING,
+        cause: format!("machine {name} has booted the same change, and has yet to become healthy"),
+        consent: None,
+    })
+}
+
+/// Whether a machine would stage a part of the unproven change of `other`, or be installed with it.
+fn gets_without_trial(
+    machine: &TalosMachine,
+    delivery: &Delivery<'_>,
+    other: &TalosMachine,
+) -> bool {
+    unproven_content(other).is_some_and(|change| match delivery {
+        Delivery::Update(update, _) => {
+            effect(&update.differences) == Effect::Reboot && change.is_newly_delivered_by(update)
+        }
+        Delivery::First(rendered) => {
+            change.is_partly_in_first_config(rendered, machine.spec.role == other.spec.role)
+        }
+        Delivery::Boot(_) => false,
     })
 }
 

@@ -346,8 +346,9 @@ fn record_for_state(
         | ChangeState::Staged
         | ChangeState::Settling => {
             // The gate holds a correction by this verdict, so one healthy reading must not end it.
+            // If the call was lost, the trial is yet to come.
             let is_on_trial = last.record.verdict() == Some(&Verdict::Retrying)
-                && matches!(trial, Trial::Watched(_))
+                && (matches!(trial, Trial::Watched(_)) || state == ChangeState::Unanswered)
                 && !last.was_staged();
             let is_still_down = last.has_verdict() && is_down(&seen.contact, trial);
             (is_on_trial || is_still_down).then_some(Verdict::Retrying)

@@ -24,4 +24,4 @@ pub(super) mod send;
 pub(super) mod settings;
 pub(super) mod text;
 pub(super) mod tries;
-pub(super) mod verdict;
+pub(crate) mod verdict;

@@ -4,7 +4,7 @@
 //! A call or its response may be lost. So each call has two records: one to store before the call,
 //! and one to store after Talos has accepted it.
 
-use super::blame::{has_staged_edit, has_stayed_healthy, is_broken, is_down};
+use super::blame::{has_staged_edit, has_stayed_healthy, is_blamed, is_broken, is_down};
 use super::contact::Arrival;
 use super::judge::judge;
 use super::observation::Observation;
@@ -201,16 +201,24 @@ impl Sending<'_> {
     fn new_change(&self, settle: Duration) -> Sent {
         let mut content = self.earlier.followed_by(self.update);
         // If the parts that the machine runs stayed in the record, their failure on another machine
-        // would hold a reboot that does not bring them.
-        if self.mode == Mode::Stage && has_stayed_healthy(self.seen, self.trial, settle) {
+        // would hold a reboot that does not bring them. On a machine that was sick before it got
+        // those parts, they would never be proven.
+        let was_sick_before = self.trial == Trial::Passed
+            && !self.last.was_staged()
+            && !is_blamed(self.last, self.seen);
+        if self.mode == Mode::Stage
+            && (was_sick_before || has_stayed_healthy(self.seen, self.trial, settle))
+        {
             content = content.missing_before(self.update);
         }
         if content.is_empty() {
             return self.revert(SendTransition::Revert, None);
         }
         // The parts that the machine gets again may be the cause of the failure. The verdict lets the
-        // gate keep them from machines that would not wait for the trial.
-        let repeats_undone_part = self.failure == Some(Failure::Undone)
+        // gate keep them from machines that would not wait for the trial. It stays if the call has
+        // to be repeated.
+        let repeats_undone_part = (self.failure == Some(Failure::Undone)
+            || self.judged.verdict() == Some(&Verdict::Retrying))
             && matches!(self.mode, Mode::Apply | Mode::TryNetwork)
             && self.earlier.is_newly_delivered_by(self.update);
         let verdict = repeats_undone_part.then_some(Verdict::Retrying);

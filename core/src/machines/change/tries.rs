@@ -181,9 +181,15 @@ pub(crate) fn is_open(facts: &Facts) -> bool {
 /// failed. Ichor never repeats such a try by itself.
 pub(crate) fn same_failed_try(facts: &Facts, update: &Update) -> Option<RiskyChange> {
     let record = try_record(&facts.machine)?;
-    let recorded_at = record.recorded_at.as_ref()?.0.to_string();
+    let entry = try_again_of_try(&facts.machine)?;
     let is_same = update.risks.network.is_some() && record.network_hash == update.risks.network;
-    is_same.then(|| change(Acceptance::TRY_AGAIN, &recorded_at, None))
+    is_same.then_some(entry)
+}
+
+/// Returns the `tryAgain` entry that lets a machine repeat its last try.
+pub(super) fn try_again_of_try(machine: &TalosMachine) -> Option<RiskyChange> {
+    let recorded_at = try_record(machine)?.recorded_at.as_ref()?.0.to_string();
+    Some(change(Acceptance::TRY_AGAIN, &recorded_at, None))
 }
 
 /// Whether the objects no longer ask for the change whose try has failed.

@@ -15,7 +15,9 @@ use crate::machines::change::reboot::{
     is_rebooting, next_hash, recorded_staged_hash, was_requested,
 };
 use crate::machines::change::text::in_patches;
-use crate::machines::change::verdict::{judged_state, may_have_staged_repair};
+use crate::machines::change::verdict::{
+    is_silent_or_unhealthy, judged_state, may_have_staged_repair,
+};
 use crate::machines::change::{acceptance, commit, defects, gate, tries};
 use crate::machines::hold::Hold;
 use crate::machines::{
@@ -107,8 +109,9 @@ fn change<'a>(facts: &'a Facts, settings: &Settings) -> Step<'a> {
     }
     if is_staged(facts, upkeep, update) {
         Step::Staged(update)
-    } else if let Some(hold) =
-        commit::pending_edits_hold(facts).or_else(|| unchecked(upkeep, settings))
+    } else if let Some(hold) = commit::pending_edits_hold(facts)
+        .or_else(|| unchecked(upkeep, settings))
+        .or_else(|| end_of_failed_try(facts, update, settings))
     {
         Step::Wait(hold)
     } else if upkeep.effect() == Effect::Immediate {
@@ -329,6 +332,17 @@ fn installation(_: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold>
 fn fault_of_try(facts: &Facts, _: &Upkeep, settings: &Settings) -> Option<Hold> {
     let text = "the change begins when Talos has restarted a controller that failed before the rollback, within about 90 seconds";
     (has_failed_try(&facts.machine) && defects::has_undecided_fault(facts))
+        .then(|| Hold::time(reason::CHANGE_PENDING, text, settings.watch))
+}
+
+/// `ChangePending`: a failed try keeps changes of the network from all other machines. So a healthy control plane first removes the
+/// record of a try that the objects have given up. Otherwise, no worker could go before it [order-by-harm].
+fn end_of_failed_try(facts: &Facts, update: &Update, settings: &Settings) -> Option<Hold> {
+    let holds_workers = has_failed_try(&facts.machine)
+        && tries::is_given_up(facts)
+        && update.risks.network.is_some();
+    let text = "the change begins when the machine has its turn";
+    (holds_workers && facts.machine.is_control_plane() && !is_silent_or_unhealthy(facts))
         .then(|| Hold::time(reason::CHANGE_PENDING, text, settings.watch))
 }
 

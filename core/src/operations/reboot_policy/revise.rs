@@ -6,25 +6,22 @@
 use super::{due_reboot, is_rolling, may_reboot, staged_change};
 use crate::common::time::elapsed;
 use crate::last_change::{
-    ChangeState, LastChange, Release, may_have_inherited_change, reboot_record,
+    ChangeState, LastChange, Release, may_have_inherited_change, reboot_record, unproven_content,
 };
 use crate::machines::change::gate;
+use crate::machines::change::verdict::awaits_verdict;
 use crate::operations::entry_flag;
 use crate::operations::kinds::{MACHINES_MAX, canary, one_at_a_time};
 use crate::operations::steps::{StagedConfiguration, Step, window};
-use crate::operations::{CONSENT, OperationFacts, worker_first};
+use crate::operations::{CONSENT, Halt, OperationFacts, worker_first};
 use crate::talos::membership::{health, is_powered_off, is_ready, is_running, is_silent};
 use crate::{HasConditions as _, MachineExt as _, OperationExt as _};
-use ichor_crds::MachineOperationPhase::{Held, InProgress, Pending};
+use ichor_crds::MachineOperationPhase::{Completed, Held, InProgress, Pending};
 use ichor_crds::conditions::{WAITING, machine::CLUSTER_TRANSITIONING};
 use ichor_crds::{MachineOperationStatus, OperationPhase, TalosCluster, TalosMachine};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt as _;
 use std::collections::HashMap;
-use std::time::Duration;
-
-/// Time after which an unhealthy machine that has no verdict on its change is not expected to get one.
-const VERDICT_WAIT: Duration = Duration::from_mins(3);
 
 /// Returns the new entries of the operation; `None` if they do not change. `facts` has all machines
 /// of the cluster, except while a machine is in progress and has not failed.
@@ -79,7 +76,8 @@ fn revise(entry: &mut MachineOperationStatus, cluster: &TalosCluster, facts: &Op
             && started.is_some_and(|time| elapsed(time.0, facts.now) < CONSENT);
         let windows = window::applicable(cluster, &facts.operation.spec);
         let is_closed = window::wait_if_closed(windows, facts.now).is_some();
-        if due.is_none() && may_reboot(cluster, machine) && awaits_verdict(machine, facts) {
+        // The machine may be due again with its verdict, and should then reboot before all others.
+        if due.is_none() && may_reboot(cluster, machine) && awaits_verdict(machine, facts.now) {
             return;
         }
         if due.is_none() {
@@ -122,16 +120,35 @@ fn revise(entry: &mut MachineOperationStatus, cluster: &TalosCluster, facts: &Op
     }
 }
 
-/// Whether the machine has just become unhealthy with a change that it has booted. If it were skipped
-/// before its verdict, nothing would keep the next machine from booting that change [one-gate].
-fn awaits_verdict(machine: &TalosMachine, facts: &OperationFacts) -> bool {
-    let last = LastChange::of(machine);
-    last.state() == ChangeState::Settling
-        && last.was_staged()
-        && health(machine).is_some_and(|healthy| {
-            healthy.status != "True"
-                && elapsed(healthy.last_transition_time.0, facts.now) < VERDICT_WAIT
+/// Returns a wait while the next machine would boot a change with which another machine has just
+/// become unhealthy. A person or an upgrade may have rebooted that machine, so this operation does
+/// not know of it [one-gate].
+pub(in crate::operations) fn await_verdict(facts: &OperationFacts) -> Option<Halt> {
+    let entries = facts.operation.entries();
+    if entries.iter().any(|entry| entry.phase == InProgress) {
+        return None;
+    }
+    let next = entries.iter().find(|entry| entry.phase == Pending)?;
+    let (next, others): (Vec<_>, Vec<_>) = facts
+        .machines
+        .iter()
+        .partition(|machine| machine.name_any() == next.name);
+    let last = LastChange::of(next.first()?);
+    let staged = &last.newly_staged()?.content;
+    // The status of a machine that this operation has just seen healthy may lag behind.
+    let has_passed = |other: &TalosMachine| {
+        entries.iter().any(|entry| {
+            entry.name == other.name_any() && entry.phase == Completed && entry.boot_id.is_some()
         })
+    };
+    let name = others
+        .into_iter()
+        .filter(|other| awaits_verdict(other, facts.now) && !has_passed(other))
+        .filter(|other| unproven_content(other).is_some_and(|booted| booted.overlaps(staged)))
+        .map(TalosMachine::label)
+        .min()?;
+    let text = format!("machine {name} has booted the same change, and has yet to become healthy");
+    Some(Halt::wait(CLUSTER_TRANSITIONING, text))
 }
 
 /// Whether the entry is a control plane that waits because etcd cannot spare it. Such a wait may

@@ -255,7 +255,7 @@ impl World {
             self.check_spread(index, self.machines[index].saved, way);
             self.check_reboot_beside_change(index);
             self.machines[index].is_upgraded |= way == "upgrade";
-            self.boot(index, way == "policy");
+            self.boot(index, true);
             answers.push((name, Answer::Accepted));
         }
         self.operations[at].status =

@@ -396,3 +396,111 @@ fn a_begun_upgrade_does_not_boot_a_change_that_has_failed_meanwhile() {
         Run(6),
     ]);
 }
+
+#[test]
+fn no_machine_stages_a_booted_change_whose_verdict_is_late() {
+    play(&[
+        Do(Edit(Env, Sickens)),
+        Run(1),
+        Do(Reboot(0)),
+        Run(2),
+        Inject(Fails(0, "store_report")),
+        Inject(Fails(0, "store_report")),
+        Inject(Fails(0, "store_report")),
+        Run(3),
+        Do(Edit(Label, Good)),
+        First(&[Machine(3)]),
+        Run(1),
+    ]);
+}
+
+#[test]
+fn a_retried_change_stays_held_if_its_first_call_is_lost() {
+    play(&[
+        Do(Edit(Env, Stalls)),
+        Do(Commit(Sysctl, Unusable)),
+        Run(1),
+        Do(Reboot(3)),
+        Run(7),
+        Do(Edit(Env, Absent)),
+        Run(1),
+        Do(Repair),
+        Inject(KilledBeforeCall(3)),
+        Run(2),
+        Do(Edit(Env, Kills)),
+        First(&[Machine(4)]),
+        Run(1),
+    ]);
+}
+
+#[test]
+fn the_reboot_policy_awaits_the_verdict_on_what_an_upgrade_has_booted() {
+    play(&[
+        Do(Edit(Env, Sickens)),
+        Run(1),
+        Do(Upgrade),
+        Run(2),
+        Do(Rolling(true)),
+        First(&[Operations, Operations, Operations]),
+        Run(6),
+        Inject(Fails(0, "store_report")),
+        Run(4),
+    ]);
+}
+
+#[test]
+fn an_accepted_try_of_a_broken_machine_that_cannot_be_repeated_holds_no_worker() {
+    play_unless_inherited(
+        STUCK,
+        &[
+            Do(Edit(Env, Sickens)),
+            Run(1),
+            Do(Reboot(0)),
+            Do(Reboot(1)),
+            Run(5),
+            Do(Edit(Link, Good)),
+            Inject(KilledBeforeCall(0)),
+            Run(8),
+            Do(Edit(Env, Kills)),
+            Run(3),
+            Do(Reboot(1)),
+            Run(5),
+        ],
+    );
+}
+
+#[test]
+fn a_setting_that_a_sick_machine_runs_does_not_hold_the_reboot_into_its_revert() {
+    play(&[
+        OnlyWorkers,
+        Do(PowerOff(4)),
+        Do(Edit(Env, Sickens)),
+        Do(AddMachine),
+        Run(5),
+        Do(Edit(Sysctl, Good)),
+        Run(5),
+        Do(Edit(Env, Kills)),
+        Run(1),
+        Do(Rolling(true)),
+        Run(10),
+    ]);
+}
+
+#[test]
+fn a_worker_goes_first_with_the_edit_of_the_failed_try_of_a_control_plane() {
+    play(&[
+        Do(Rolling(true)),
+        Do(Edit(Env, Stalls)),
+        Run(3),
+        Do(Edit(Link, Kills)),
+        Run(7),
+        Do(Edit(Env, Absent)),
+        Run(2),
+        Do(Repair),
+        Run(8),
+        Do(Edit(Sysctl, Good)),
+        Do(Edit(Link, Good)),
+        First(&[Machine(1), Machine(2), Machine(3), Machine(4)]),
+        Run(2),
+    ]);
+}
