@@ -8,7 +8,7 @@ use crate::common::time::elapsed;
 use crate::config::configuration::Update;
 use crate::last_change::{ChangeState, LastChange, staged_hash, unproven_content};
 use crate::machines::{Facts, Settings, Upkeep};
-use crate::talos::membership::{health, is_powered_off};
+use crate::talos::membership::{health, is_powered_off, is_silent};
 use ichor_crds::TalosMachine;
 use ichor_machineconfig::Effect;
 use k8s_openapi::jiff::Timestamp;
@@ -28,6 +28,16 @@ pub(crate) fn judged_state(facts: &Facts, settings: &Settings) -> ChangeState {
 /// verdict, the gate does not know that change as failed [one-gate].
 pub(crate) fn awaits_verdict(machine: &TalosMachine, now: Timestamp) -> bool {
     unhealthy_after_boot_since(machine).is_some_and(|since| elapsed(since, now) < VERDICT_WAIT)
+}
+
+/// Whether a machine with a staged change has just stopped responding. It may have booted that
+/// change, which then gets the verdict `Lost`.
+pub(crate) fn may_be_lost_in_boot(machine: &TalosMachine, now: Timestamp) -> bool {
+    ChangeState::of(machine) == ChangeState::Staged
+        && is_silent(machine)
+        && !is_powered_off(machine)
+        && health(machine)
+            .is_some_and(|healthy| elapsed(healthy.last_transition_time.0, now) < VERDICT_WAIT)
 }
 
 /// Whether a machine that was healthy when it staged its change has booted it, and is unhealthy.

@@ -9,7 +9,7 @@ use crate::last_change::{
     ChangeState, LastChange, Release, may_have_inherited_change, reboot_record, unproven_content,
 };
 use crate::machines::change::gate;
-use crate::machines::change::verdict::awaits_verdict;
+use crate::machines::change::verdict::{awaits_verdict, may_be_lost_in_boot};
 use crate::operations::entry_flag;
 use crate::operations::kinds::{MACHINES_MAX, canary, one_at_a_time};
 use crate::operations::steps::{StagedConfiguration, Step, window};
@@ -121,8 +121,8 @@ fn revise(entry: &mut MachineOperationStatus, cluster: &TalosCluster, facts: &Op
 }
 
 /// Returns a wait while the next machine would boot a change with which another machine has just
-/// become unhealthy. A person or an upgrade may have rebooted that machine, so this operation does
-/// not know of it [one-gate].
+/// become unhealthy or silent. A person or an upgrade may have rebooted that machine, so this
+/// operation does not know of it [one-gate].
 pub(in crate::operations) fn await_verdict(facts: &OperationFacts) -> Option<Halt> {
     let entries = facts.operation.entries();
     if entries.iter().any(|entry| entry.phase == InProgress) {
@@ -143,11 +143,13 @@ pub(in crate::operations) fn await_verdict(facts: &OperationFacts) -> Option<Hal
     };
     let name = others
         .into_iter()
-        .filter(|other| awaits_verdict(other, facts.now) && !has_passed(other))
+        .filter(|other| awaits_verdict(other, facts.now) || may_be_lost_in_boot(other, facts.now))
+        .filter(|other| !has_passed(other))
         .filter(|other| unproven_content(other).is_some_and(|booted| booted.overlaps(staged)))
         .map(TalosMachine::label)
         .min()?;
-    let text = format!("machine {name} has booted the same change, and has yet to become healthy");
+    let text =
+        format!("machine {name} may have booted the same change, and has yet to become healthy");
     Some(Halt::wait(CLUSTER_TRANSITIONING, text))
 }
 

@@ -435,17 +435,19 @@ fn a_retried_change_stays_held_if_its_first_call_is_lost() {
 
 #[test]
 fn the_reboot_policy_awaits_the_verdict_on_what_an_upgrade_has_booted() {
-    play(&[
-        Do(Edit(Env, Sickens)),
-        Run(1),
-        Do(Upgrade),
-        Run(2),
-        Do(Rolling(true)),
-        First(&[Operations, Operations, Operations]),
-        Run(6),
-        Inject(Fails(0, "store_report")),
-        Run(4),
-    ]);
+    for value in [Sickens, Kills] {
+        play(&[
+            Do(Edit(Env, value)),
+            Run(1),
+            Do(Upgrade),
+            Run(2),
+            Do(Rolling(true)),
+            First(&[Operations, Operations, Operations]),
+            Run(6),
+            Inject(Fails(0, "store_report")),
+            Run(4),
+        ]);
+    }
 }
 
 #[test]
