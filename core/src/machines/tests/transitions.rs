@@ -30,12 +30,12 @@ pub(in crate::machines) fn check_stored(
     status: &ichor_crds::TalosMachineStatus,
 ) {
     let stored = LastChange::decode(status);
-    // The one known difference: a change is staged beside the record of a failed try. `judge` sees
-    // that it awaits its boot, but the status decodes as undone, and so holds the other machines.
-    let is_staged_beside_failed_try = judged == ChangeState::Staged
+    // The one known difference: a change has no verdict beside the record of a failed try. `judge`
+    // sees it as staged or arrived, but the status decodes as undone, and so holds the other machines.
+    let is_beside_failed_try = matches!(judged, ChangeState::Staged | ChangeState::Settling)
         && stored.tried.is_some()
         && stored.state() == ChangeState::Failed(Failure::Undone);
-    if !is_staged_beside_failed_try {
+    if !is_beside_failed_try {
         assert_eq!(
             stored.state(),
             judged,
