@@ -379,7 +379,8 @@ fn a_failed_read_does_not_make_a_staged_failure_safe_to_boot() {
         Inject(Stale(0, "store_report")),
         Run(2),
         Inject(Fails(0, "next_configuration")),
-        Run(2),
+        Inject(Fails(0, "next_configuration")),
+        Run(3),
     ]);
 }
 
