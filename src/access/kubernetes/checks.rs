@@ -2,7 +2,7 @@
 
 use super::{AccessRefused, Nodes};
 use ichor_core::operations::steps::check::Check;
-use ichor_core::operations::steps::storage::{PRESETS, PROBLEMS_MAX};
+use ichor_core::operations::steps::storage::{PRESETS, PROBLEMS_MAX, Problem};
 use ichor_crds::{HealthCheck, is_object_name};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{APIResource, APIResourceList};
@@ -43,7 +43,7 @@ impl Nodes {
     pub async fn storage_problems(
         &self,
         returned_at: Option<Timestamp>,
-    ) -> Result<Vec<String>, AccessRefused> {
+    ) -> Result<Vec<Problem>, AccessRefused> {
         let mut all_problems = Vec::new();
         for preset in &PRESETS {
             let spec = preset.check();

@@ -13,6 +13,7 @@ use ichor_core::config::breaking;
 use ichor_core::config::image::{Installer, Origin, factory_url};
 use ichor_core::operations::preflight::{Components, Facts, Reading, Readings, RunningEndpoint};
 use ichor_core::operations::steps::check;
+use ichor_core::operations::steps::storage;
 use ichor_core::talos::controllers::NextBoot;
 use ichor_crds::{AccessMode, Snapshot, TalosCluster, TalosEtcdBackup};
 use kube::{Api, Client, ResourceExt as _};
@@ -219,7 +220,8 @@ async fn storage_problems(access: &Nodes) -> anyhow::Result<Option<Vec<String>>>
     if !access.has_storage().await? {
         return Ok(None);
     }
-    Ok(Some(access.storage_problems(None).await?))
+    let problems = access.storage_problems(None).await?;
+    Ok(Some(storage::describe(&problems)))
 }
 
 /// Returns the snapshots of the TalosEtcdBackup that the operation restores. The list is empty if

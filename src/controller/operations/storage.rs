@@ -41,7 +41,7 @@ pub async fn await_storage(
         }
         None if is_enabled && tasks.iter().any(Task::reboots) => {
             match runner.storage_problems(None).await {
-                Ok(problems) => status.storage_baseline = Some(problems),
+                Ok(problems) => status.storage_baseline = Some(storage::describe(&problems)),
                 Err(why) if tasks.iter().any(Task::needs_kubernetes) => {
                     return storage::wait_if_worse(&[], Err(why), &accepted(facts))
                         .map(report_wait);

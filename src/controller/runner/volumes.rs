@@ -3,6 +3,7 @@
 use super::Runner;
 use crate::access::{AccessRefused, node_of};
 use ichor_core::cluster::volumes::{Fate, Wipe};
+use ichor_core::operations::steps::storage::Problem;
 use ichor_core::operations::steps::{Task, volumes};
 use ichor_crds::{MachineOperationStatus, TalosMachine};
 use jiff::Timestamp;
@@ -100,7 +101,7 @@ impl Runner<'_> {
     pub async fn storage_problems(
         &self,
         returned_at: Option<Timestamp>,
-    ) -> Result<Vec<String>, String> {
+    ) -> Result<Vec<Problem>, String> {
         let access = self.services.machines.administrator(self.cluster, None);
         let found = Box::pin(async { access.await?.storage_problems(returned_at).await }).await;
         found.map_err(|error| error.to_string())

@@ -3,8 +3,8 @@
 //! Unlike a user's health checks, these checks tolerate problems that existed before the rollout,
 //! because some Ceph warnings never clear [storage-no-worse].
 //!
-//! The description of a problem is also its key in `status.storageBaseline`. Released versions have
-//! stored these keys, so they cannot be reworded.
+//! The description of a [`Problem`] is also its key in `status.storageBaseline`. Released versions
+//! have stored these keys, so they cannot be reworded.
 
 use super::check::Check;
 use crate::common::text::{LINE_MAX, listed, shorten};
@@ -16,6 +16,7 @@ use ichor_crds::{Acceptance, HealthCheck, MachineOperationPhase, TalosOperationS
 use k8s_openapi::jiff::Timestamp;
 use serde_json::Value;
 use std::collections::BTreeSet;
+use std::fmt;
 
 /// Maximum number of storage problems that one reading of a cluster returns.
 pub const PROBLEMS_MAX: usize = 1024;
@@ -40,6 +41,32 @@ const LINGERING_WARNINGS: [&str; 6] = [
 
 const LONGHORN: (&str, &str) = ("longhorn.io/v1beta2", "Volume");
 const CEPH: (&str, &str) = ("ceph.rook.io/v1", "CephCluster");
+
+/// A problem of one storage object. It displays as its key in `status.storageBaseline`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Problem {
+    /// Names the object and its problem, without the count.
+    name: String,
+    /// The Ceph health code, such as `OSD_DOWN`.
+    code: Option<String>,
+    /// The number of affected parts, if Ceph reports one.
+    count: Option<u64>,
+}
+
+impl fmt::Display for Problem {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let text = match self.count {
+            Some(count) => format!("{} ({count})", self.name),
+            None => self.name.clone(),
+        };
+        formatter.write_str(&bounded(&text, PROBLEM_LENGTH_MAX))
+    }
+}
+
+/// Returns the descriptions of problems, which are also the entries of a baseline.
+pub fn describe(problems: &[Problem]) -> Vec<String> {
+    problems.iter().map(Problem::to_string).collect()
+}
 
 /// A built-in health check, with the text that describes its failure.
 #[derive(Debug)]
@@ -119,7 +146,7 @@ impl Preset {
         }
     }
 
-    /// Returns a message for each problem of a storage object that this preset checks. `check` is
+    /// Returns each problem of a storage object that this preset checks. `check` is
     /// the compiled form of this preset.
     ///
     /// `returned_at` is the time at which a machine last came back from being down. If the object's
@@ -130,14 +157,17 @@ impl Preset {
         check: &Check<'_>,
         object: &Value,
         returned_at: Option<Timestamp>,
-    ) -> Vec<String> {
+    ) -> Vec<Problem> {
         let text = |pointer: &str| object.pointer(pointer).and_then(Value::as_str);
         let (_, kind) = self.objects;
         let name = ["/metadata/namespace", "/metadata/name"]
             .map(|pointer| text(pointer).unwrap_or_default())
             .join("/");
-        let describe =
-            |problem: &str| bounded(&format!("{kind} {name} {problem}"), PROBLEM_LENGTH_MAX);
+        let problem = |text: &str| Problem {
+            name: bounded(&format!("{kind} {name} {text}"), PROBLEM_LENGTH_MAX),
+            code: None,
+            count: None,
+        };
         let checked_at = self
             .checked_at_pointer
             .and_then(text)
@@ -146,7 +176,7 @@ impl Preset {
             && let Some(returned_at) = returned_at
             && checked_at <= returned_at
         {
-            return vec![describe("was not checked since the last machine returned")];
+            return vec![problem("was not checked since the last machine returned")];
         }
         if check.problem(object).is_none() {
             return Vec::new();
@@ -160,13 +190,14 @@ impl Preset {
             .into_iter()
             .flatten()
             .filter(|(name, _)| is_health_code(name))
-            .map(|(name, details)| match leading_count(details) {
-                Some(count) => describe(&format!("reports {name} ({count})")),
-                None => describe(&format!("reports {name}")),
+            .map(|(code, details)| Problem {
+                code: Some(bounded(code, PROBLEM_LENGTH_MAX)),
+                count: leading_count(details),
+                ..problem(&format!("reports {code}"))
             })
             .collect();
         if problems.is_empty() {
-            return vec![describe(self.problem)];
+            return vec![problem(self.problem)];
         }
         problems
     }
@@ -184,25 +215,25 @@ fn leading_count(details: &Value) -> Option<u64> {
     parts.next()?.parse().ok()
 }
 
-/// Splits a problem such as `… reports OSD_DOWN (4)` into its name and its count, if it has a
-/// count.
-fn split_count(problem: &str) -> (&str, Option<u64>) {
+/// Decodes a stored entry of a baseline, such as `… reports OSD_DOWN (4)`, into the name of its
+/// problem and its count, if it has a count.
+fn decode_entry(entry: &str) -> (&str, Option<u64>) {
     let split = || {
-        let (name, count) = problem.strip_suffix(')')?.rsplit_once(" (")?;
+        let (name, count) = entry.strip_suffix(')')?.rsplit_once(" (")?;
         Some((name, Some(count.parse().ok()?)))
     };
-    split().unwrap_or((problem, None))
+    split().unwrap_or((entry, None))
 }
 
 /// Whether a problem existed before the rollout, and its count has not grown. Earlier releases of
 /// Ichor stored no count, and such a baseline entry matches any count.
-fn is_in_baseline(baseline: &[String], problem: &str) -> bool {
-    let (name, count) = split_count(problem);
+fn is_in_baseline(baseline: &[String], problem: &Problem) -> bool {
     baseline
         .iter()
-        .map(|known| split_count(known))
+        .map(|known| decode_entry(known))
         .any(|(known, limit)| {
-            known == name && limit.is_none_or(|limit| count.is_some_and(|count| count <= limit))
+            known == problem.name
+                && limit.is_none_or(|limit| problem.count.is_some_and(|count| count <= limit))
         })
 }
 
@@ -224,7 +255,7 @@ pub fn returned_at(status: &TalosOperationStatus) -> Option<Timestamp> {
 /// waits in that second case.
 pub fn wait_if_worse(
     baseline: &[String],
-    found: Result<Vec<String>, String>,
+    found: Result<Vec<Problem>, String>,
     accepted: &BTreeSet<&Acceptance>,
 ) -> Option<Wait> {
     let acceptance = |code: &str| Acceptance::new(Acceptance::CEPH_WARNING, code);
@@ -237,14 +268,15 @@ pub fn wait_if_worse(
     let (why, suggestion) = match found {
         Ok(mut problems) => {
             problems.retain(|problem| {
-                !is_in_baseline(baseline, problem) && !health_code(problem).is_some_and(is_excused)
+                !is_in_baseline(baseline, problem)
+                    && !problem.code.as_deref().is_some_and(is_excused)
             });
             let first_problem = problems.first()?;
             let why = format!(
                 "storage is worse than before the rollout: {}",
-                listed(&problems)
+                listed(&describe(&problems))
             );
-            (why, health_code(first_problem).map(acceptance))
+            (why, first_problem.code.as_deref().map(acceptance))
         }
         Err(why) => (
             format!("the state of the storage is not known: {why}"),
@@ -262,19 +294,12 @@ pub fn wait_if_worse(
     Some(Wait::new(HEALTH_CHECK_FAILED, shorten(&text, LINE_MAX)).because(cause))
 }
 
-/// Returns the Ceph health code that a problem names, such as `OSD_DOWN`.
-fn health_code(problem: &str) -> Option<&str> {
-    let (name, _) = split_count(problem);
-    let (_, code) = name.rsplit_once(" reports ")?;
-    Some(code)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use serde_json::json;
 
-    fn problems(kind: &str, status: &Value, returned_at: Option<&str>) -> Vec<String> {
+    fn problems(kind: &str, status: &Value, returned_at: Option<&str>) -> Vec<Problem> {
         let object = json!({"metadata": {"namespace": "ns", "name": "x"}, "status": status});
         let returned_at = returned_at.map(|time| time.parse().expect("a time"));
         let own = PRESETS.iter().filter(|preset| preset.objects.1 == kind);
@@ -324,10 +349,10 @@ mod tests {
         };
         let without_count = vec!["CephCluster ns/x reports OSD_DOWN".to_owned()];
         for (baseline, now, waits) in [
-            (down("1 osds down"), "4 osds down", true),
-            (down("1 osds down"), "1 osds down", false),
-            (down("10 osds down"), "9 osds down", false),
-            (down("1 osds down"), "some osds down", true),
+            (describe(&down("1 osds down")), "4 osds down", true),
+            (describe(&down("1 osds down")), "1 osds down", false),
+            (describe(&down("10 osds down")), "9 osds down", false),
+            (describe(&down("1 osds down")), "some osds down", true),
             (without_count, "4 osds down", false),
         ] {
             assert_eq!(
@@ -342,7 +367,11 @@ mod tests {
     fn a_rollout_waits_for_a_fresh_status_of_ceph_without_new_warnings() {
         let ceph = |health: &str, details: Value, checked: &str| json!({"ceph": {"health": health, "details": details, "lastChecked": format!("2026-01-01T00:{checked}:00Z")}});
         let old = json!({"MON_DISK_LOW": {}});
-        let baseline = problems("CephCluster", &ceph("HEALTH_WARN", old.clone(), "00"), None);
+        let baseline = describe(&problems(
+            "CephCluster",
+            &ceph("HEALTH_WARN", old.clone(), "00"),
+            None,
+        ));
         for (status, want) in [
             (
                 ceph("HEALTH_OK", json!({}), "10"),
