@@ -13,6 +13,11 @@ use std::time::Duration;
 /// Name of the Lease of the leader.
 pub const LEADER_LEASE: &str = "ichor-controller";
 
+/// The reason of a controller whose Lease is missing, or has expired.
+const NOT_RUNNING: &str = "NotRunning";
+/// The reason of a webhook that the API server cannot reach.
+const WEBHOOK_UNREACHABLE: &str = "WebhookUnreachable";
+
 /// Time that another replica or a new Pod gets to take an expired Lease.
 const TAKEOVER_PERIOD: Duration = Duration::from_secs(45);
 /// Time that the controller may need to return after a restart of the only control plane.
@@ -61,7 +66,7 @@ fn webhook_outage(outage: &Outage) -> Assessment {
         minute(outage.since),
         outage.cause
     );
-    Assessment::new(Level::Broken, "WebhookUnreachable", text)
+    Assessment::new(Level::Broken, WEBHOOK_UNREACHABLE, text)
 }
 
 /// Assesses the controller by its Lease.
@@ -70,7 +75,7 @@ pub(super) fn controller(lease: Option<&Lease>, namespace: &str, now: Timestamp)
     let hint = format!("To see why: kubectl get pods -n {namespace}");
     let Some(renewed) = spec.and_then(|spec| spec.renew_time.as_ref()) else {
         let text = format!("Ichor's controller has not run in namespace {namespace}. {hint}");
-        return Assessment::new(Level::Broken, "NotRunning", text);
+        return Assessment::new(Level::Broken, NOT_RUNNING, text);
     };
     let seconds = spec.and_then(|spec| spec.lease_duration_seconds);
     let lease_duration = Duration::from_secs(seconds.unwrap_or_default().unsigned_abs().into());
@@ -86,7 +91,7 @@ pub(super) fn controller(lease: Option<&Lease>, namespace: &str, now: Timestamp)
     );
     Assessment {
         is_recent: elapsed(renewed.0, now) < RETURN_PERIOD,
-        ..Assessment::new(Level::Broken, "NotRunning", text)
+        ..Assessment::new(Level::Broken, NOT_RUNNING, text)
     }
 }
 

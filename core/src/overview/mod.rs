@@ -69,6 +69,8 @@ impl Level {
     }
 }
 
+/// The word with which the [`Item::subject`] of a MachineReclaim begins.
+pub const RECLAIM_SUBJECT: &str = "Reset";
 /// The [`Assessment::word`] of an object that waits for a maintenance window.
 pub const SCHEDULED: &str = "Scheduled";
 /// The [`Assessment::word`] of an object that works, and waits for nothing.
@@ -198,7 +200,7 @@ impl Item {
     /// command.
     pub fn subject_in_words(&self) -> String {
         if self.kind == inventory::RECLAIM {
-            self.subject.replacen("Reset", "Reclaim", 1)
+            self.subject.replacen(RECLAIM_SUBJECT, "Reclaim", 1)
         } else {
             self.subject.clone()
         }

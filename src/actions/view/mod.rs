@@ -57,6 +57,9 @@ fn who_goes_on(level: Level, conditions: &[Condition]) -> Step {
     }
 }
 
+/// The label of the row that says whether an object is ready.
+const READY_LABEL: &str = "ready";
+
 /// The view of an object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct View {
@@ -76,7 +79,7 @@ fn state_rows(assessment: &Assessment, standing: &Standing) -> [Row; 2] {
     let ready = format!("{answer}: {}", assessment.message);
     [
         row("state", visible(&standing.to_string())),
-        paragraph("ready", ready.trim_end_matches(": ")),
+        paragraph(READY_LABEL, ready.trim_end_matches(": ")),
     ]
 }
 

@@ -22,7 +22,7 @@ struct WithoutStep {
     never_asks: &'static str,
 }
 
-const WITHOUT_STEP: [WithoutStep; 10] = [
+const WITHOUT_STEP: [WithoutStep; 11] = [
     WithoutStep {
         source: "types",
         remedy_in_message: "ServersUnreachable SnapshotMissing Stale UnmanagedNodes",
@@ -54,6 +54,11 @@ const WITHOUT_STEP: [WithoutStep; 10] = [
     WithoutStep {
         source: "overview/cluster.rs",
         remedy_in_message: "CertificateAuthorityExpired EtcdCorrupt NoPodNetwork UpgradeNeedsMachines",
+        never_asks: "",
+    },
+    WithoutStep {
+        source: "overview/controller.rs",
+        remedy_in_message: "NotRunning WebhookUnreachable",
         never_asks: "",
     },
     // `operation_steps` matches every state of an operation. These reasons are therefore tested
@@ -99,6 +104,7 @@ fn sources() -> Vec<(&'static str, &'static str)> {
     let mut all = vec![
         ("types", modules.next().expect("the top level")),
         ("overview/cluster.rs", include_str!("../cluster.rs")),
+        ("overview/controller.rs", include_str!("../controller.rs")),
         ("overview/machine.rs", include_str!("../machine.rs")),
     ];
     all.extend(modules.map(|module| module.split_once(' ').expect("a name")));
@@ -110,6 +116,7 @@ fn reasons(source: &str) -> impl Iterator<Item = &str> {
         .split(": &str =")
         .skip(1)
         .filter_map(|rest| rest.split('"').nth(1))
+        .filter(|value| value.starts_with(char::is_uppercase))
 }
 
 fn has_step(source: &str, reason: &str) -> bool {

@@ -6,6 +6,9 @@ use crate::actions::machine::inspection::role_name;
 use crate::actions::text::rows::{self, Row, row, visible};
 use ichor_crds::{BootImage, HardwareDisk, MachineNetwork, Taint, TalosMachine};
 
+/// The label of the row with the approved addresses.
+const NETWORK_LABEL: &str = "network";
+
 /// The machine with its links and disks.
 pub fn hardware_rows(machine: &TalosMachine) -> Vec<Row> {
     let address = machine.dial_endpoint().map(visible);
@@ -73,7 +76,7 @@ impl Approval {
         let mut rows = self.rows();
         if let Installation::ByIchor(additions) = installation
             && !additions.addresses.is_empty()
-            && let Some(shown) = rows.iter_mut().find(|shown| shown.label == "network")
+            && let Some(shown) = rows.iter_mut().find(|shown| shown.label == NETWORK_LABEL)
         {
             let own = self
                 .spec
@@ -82,7 +85,7 @@ impl Approval {
                 .filter(|own| !own.addresses.is_empty());
             let own = own.map(|own| format!("{}, and ", network(Some(own))));
             *shown = row(
-                "network",
+                NETWORK_LABEL,
                 format!(
                     "{}{} from a patch",
                     own.unwrap_or_default(),
@@ -110,7 +113,7 @@ impl Approval {
                 "hostname",
                 hostname.unwrap_or_else(|| "chosen by Talos".to_owned()),
             ),
-            row("network", network(spec.network.as_ref())),
+            row(NETWORK_LABEL, network(spec.network.as_ref())),
             row(
                 "installer",
                 image.map_or_else(|| "default of the cluster".to_owned(), visible),

@@ -2,7 +2,7 @@
 
 use super::{Plan, Question};
 use crate::actions::operation::NodeRequest;
-use crate::actions::view::machine_view;
+use crate::actions::view::{READY_LABEL, machine_view};
 use crate::runtime::clock;
 use ichor_core::machines::is_known_not_to_boot;
 use ichor_core::operations::remove_if_gone;
@@ -63,7 +63,7 @@ impl Plan {
         // The preflight check reports the same problem, with its remedy. Drop the row so that the
         // user does not read it twice.
         if effect == Effect::Reboot && is_known_not_to_boot(machine) {
-            rows.retain(|row| row.label != "ready");
+            rows.retain(|row| row.label != READY_LABEL);
         }
         Some(Self {
             operation,
