@@ -7,8 +7,8 @@ use super::{
 };
 use crate::common::earlier;
 use ichor_crds::conditions::{
-    CHANGE_FAILED, CONTROLLER_WARNING, FAILED_CHECKS, FAILED_PATCHES, HAD_NO_NAME_SERVER,
-    UNSAFE_TO_REBOOT, change as reason,
+    CHANGE_FAILED, CHANGE_INHERITED, CONTROLLER_WARNING, FAILED_CHECKS, FAILED_PATCHES,
+    HAD_NO_NAME_SERVER, UNSAFE_TO_REBOOT, change as reason,
 };
 use ichor_crds::{TalosMachineStatus, UnprovenChange};
 use ichor_machineconfig::Part;
@@ -27,6 +27,7 @@ impl LastChange {
         let staged_on = change.as_ref().and_then(|change| change.staged_on.as_ref());
         Self {
             is_on_staging_boot: staged_on.is_some() && staged_on == status.boot_id.as_ref(),
+            may_be_inherited: read_condition(status, CHANGE_INHERITED, |_| ()).is_none(),
             record: Record {
                 change,
                 verdict: read_condition(status, CHANGE_FAILED, decode_verdict),
@@ -63,6 +64,7 @@ impl LastChange {
             trial,
             rebooted_by,
             is_on_staging_boot: _,
+            may_be_inherited: _,
         } = self;
         record.encode(status);
         checks.encode(&mut status.conditions);

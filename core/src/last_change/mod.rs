@@ -44,6 +44,8 @@ pub struct LastChange {
     pub rebooted_by: Option<String>,
     /// Whether the change was staged, and the machine has not been seen to reboot since.
     is_on_staging_boot: bool,
+    /// Whether a release up to 0.9.0 may have staged or tried the change.
+    may_be_inherited: bool,
 }
 
 impl LastChange {

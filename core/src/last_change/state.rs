@@ -53,8 +53,11 @@ impl LastChange {
             return ChangeState::Settled;
         };
         // A confirmation removes `status.networkTry`. So a try that is still stored, but not open,
-        // has missed its deadline, and Talos has reverted the change.
-        if change.is_undone || self.tried.is_some() {
+        // has missed its deadline, and Talos has reverted the change. That does not apply to a change
+        // that was staged afterwards. Releases up to 0.9.0 held the other machines for such a change,
+        // too, and upgrading Ichor must not end that hold.
+        let is_staged_after_try = self.is_on_staging_boot && !self.may_be_inherited;
+        if change.is_undone || (self.tried.is_some() && !is_staged_after_try) {
             ChangeState::Failed(Failure::Undone)
         } else if change.replaces.is_some() {
             ChangeState::Unanswered

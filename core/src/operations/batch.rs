@@ -137,9 +137,7 @@ fn plan_and_select(facts: &OperationFacts, settings: &Settings) -> Result<Turn, 
         if revised.is_some() || (entries.is_empty() && !awaits_storage) {
             return Ok(store_plan(facts, None, revised.unwrap_or_default()));
         }
-        let wait = worker_first::await_workers(facts, settings)
-            .or_else(|| reboot_policy::await_verdict(facts));
-        if let Some(halt) = wait {
+        if let Some(halt) = worker_first::await_workers(facts, settings) {
             return Err(halt);
         }
     } else if let Some(draft) = worker_first::requeue(facts) {

@@ -21,7 +21,7 @@ use crate::last_change::{
 };
 use crate::machines::hold::Hold;
 use crate::machines::{Comparison, Facts, Settings};
-use crate::talos::membership::{is_configured, is_ready, is_running, is_silent};
+use crate::talos::membership::{health, is_configured, is_ready, is_running, is_silent};
 use ichor_crds::conditions::machine as reason;
 use ichor_crds::{RiskyChange, TalosMachine, TalosMachineStatus};
 use ichor_machineconfig::{Effect, effect};
@@ -81,7 +81,9 @@ pub(crate) fn update_hold(facts: &Facts, settings: &Settings) -> Option<Hold> {
         && !has_staged_edit(facts)
         && unproven_content(&facts.machine)
             .is_some_and(|failed| would_resend(&failed, update) || runs_no_part(&failed, update));
-    (was_repaired || has_lost_staged(facts) || !is_broken(facts))
+    // A single failed read can make a machine look broken, so its status must say so, too.
+    let was_healthy = health(&facts.machine).is_some_and(|healthy| healthy.status == "True");
+    (was_repaired || was_healthy || has_lost_staged(facts) || !is_broken(facts))
         .then(|| hold_for(facts, blocker, settings))
 }
 
@@ -299,7 +301,7 @@ fn retry_blocker(
 /// just booted, and is not healthy with. Failed reads or a further edit can delay that verdict.
 ///
 /// A machine that has staged its update already is not held, because that would change the statuses
-/// of all machines at each reboot of a rollout. The reboot policy waits for the verdict by itself.
+/// of all machines at each reboot of a rollout. A rollout waits for the verdict by itself.
 fn pending_verdict_blocker(facts: &Facts, delivery: &Delivery<'_>) -> Option<Blocker> {
     let machine = &facts.machine;
     if let Delivery::Update(update, _) = delivery

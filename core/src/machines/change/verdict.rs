@@ -30,14 +30,19 @@ pub(crate) fn awaits_verdict(machine: &TalosMachine, now: Timestamp) -> bool {
     unhealthy_after_boot_since(machine).is_some_and(|since| elapsed(since, now) < VERDICT_WAIT)
 }
 
-/// Whether a machine with a staged change has just stopped responding. It may have booted that
-/// change, which then gets the verdict `Lost`.
-pub(crate) fn may_be_lost_in_boot(machine: &TalosMachine, now: Timestamp) -> bool {
-    ChangeState::of(machine) == ChangeState::Staged
-        && is_silent(machine)
-        && !is_powered_off(machine)
-        && health(machine)
-            .is_some_and(|healthy| elapsed(healthy.last_transition_time.0, now) < VERDICT_WAIT)
+/// Whether the change of a machine may be about to fail. The machine runs it and has just become
+/// unhealthy, or has stopped responding and may have booted it.
+pub(crate) fn may_be_failing(machine: &TalosMachine, now: Timestamp) -> bool {
+    let may_run_it = match ChangeState::of(machine) {
+        ChangeState::Settling => true,
+        ChangeState::Staged => is_silent(machine),
+        ChangeState::Settled
+        | ChangeState::Unanswered
+        | ChangeState::Trying
+        | ChangeState::Failed(_)
+        | ChangeState::Released(_) => false,
+    };
+    may_run_it && unhealthy_since(machine).is_some_and(|since| elapsed(since, now) < VERDICT_WAIT)
 }
 
 /// Whether a machine that was healthy when it staged its change has booted it, and is unhealthy.
@@ -49,12 +54,18 @@ pub(super) fn has_fallen_sick_in_boot(machine: &TalosMachine) -> bool {
 }
 
 /// Returns since when a machine has been unhealthy, if it has booted a staged change that has no
-/// verdict. A machine that Ichor has powered off gets no verdict.
+/// verdict.
 fn unhealthy_after_boot_since(machine: &TalosMachine) -> Option<Timestamp> {
-    let unhealthy = health(machine).filter(|healthy| healthy.status != "True")?;
+    let since = unhealthy_since(machine)?;
     let last = LastChange::of(machine);
-    let has_booted = last.state() == ChangeState::Settling && last.was_staged();
-    (has_booted && !is_powered_off(machine)).then_some(unhealthy.last_transition_time.0)
+    (last.state() == ChangeState::Settling && last.was_staged()).then_some(since)
+}
+
+/// Returns since when a machine has been unhealthy. A machine that Ichor has powered off does not
+/// count, because it gets no verdict.
+fn unhealthy_since(machine: &TalosMachine) -> Option<Timestamp> {
+    let unhealthy = health(machine).filter(|healthy| healthy.status != "True")?;
+    (!is_powered_off(machine)).then_some(unhealthy.last_transition_time.0)
 }
 
 /// Whether the machine does not respond, or does not work.

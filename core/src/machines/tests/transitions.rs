@@ -31,7 +31,8 @@ pub(in crate::machines) fn check_stored(
 ) {
     let stored = LastChange::decode(status);
     // The one known difference: a change has no verdict beside the record of a failed try. `judge`
-    // sees it as staged or arrived, but the status decodes as undone, and so holds the other machines.
+    // sees it as arrived, or as staged by an earlier release, but the status decodes as undone, and so
+    // holds the other machines.
     let is_beside_failed_try = matches!(judged, ChangeState::Staged | ChangeState::Settling)
         && stored.tried.is_some()
         && stored.state() == ChangeState::Failed(Failure::Undone);

@@ -35,7 +35,7 @@ type Check = fn(&Facts<'_>, &Readings) -> Vec<Finding>;
 
 /// The checks, in the order in which a plan shows their findings. Data loss comes last, so that it
 /// appears right above the prompt for confirmation.
-const CHECKS: [Check; 29] = [
+const CHECKS: [Check; 30] = [
     request::downgrade,
     kubernetes::removed_apis,
     kubernetes::components,
@@ -56,6 +56,7 @@ const CHECKS: [Check; 29] = [
     images::lost_parts,
     boot::failing_controllers,
     staged::failed_changes,
+    staged::failing_changes,
     staged::installed_versions,
     staged::etcd_of_only_control_plane,
     staged::not_yet_staged,
@@ -100,7 +101,7 @@ pub enum Hold {
     Refused,
     /// The operation waits until the facts can be read.
     UntilRead,
-    /// The operation waits until other machines have got a pending change.
+    /// The operation waits until other machines have got a pending change, or its verdict.
     UntilChanged,
     /// The operation waits for these entries in `spec.accept`.
     UntilAccepted(Vec<Acceptance>),

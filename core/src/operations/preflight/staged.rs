@@ -4,16 +4,17 @@
 use super::{Facts, Finding, Hold, Readings, by_machine};
 use crate::config::image::Installer;
 use crate::config::sections;
-use crate::last_change::{ChangeState, trial_record, unproven_content};
+use crate::last_change::{ChangeState, LastChange, trial_record, unproven_content};
 use crate::machines::change::gate;
+use crate::machines::change::verdict::may_be_failing;
 use crate::machines::staged_warning;
 use crate::operations::steps::Step;
 use crate::operations::{Kind, Request};
 use crate::talos::calls::installation_on;
 use crate::talos::membership::ready;
-use crate::{HasConditions as _, MachineExt as _};
+use crate::{HasConditions as _, MachineExt as _, OperationExt as _};
 use ichor_crds::conditions::{NEEDS_REBOOT, machine as reason};
-use ichor_crds::{Acceptance, TalosMachine};
+use ichor_crds::{Acceptance, MachineOperationPhase, TalosMachine};
 
 /// Holds a reboot that would activate a change that has failed on another machine [one-gate]. Only
 /// plans with the step `Reboot` are checked. A shutdown and a restore lack that step, and must
@@ -37,6 +38,47 @@ pub(super) fn failed_changes(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
         Some((
             machine.label(),
             Finding::warning(text).holding(Hold::UntilAccepted(vec![consent])),
+        ))
+    }))
+}
+
+/// Lets a rollout wait before it boots a change with which another machine has just become unhealthy
+/// or silent. The gate holds that change only after its verdict, and an operation does not ask the
+/// gate again between the drain and the reboot [one-gate].
+pub(super) fn failing_changes(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
+    if !Kind::of(&facts.operation.spec).is_rollout() {
+        return Vec::new();
+    }
+    // The status of a machine that this operation has just seen healthy may lag behind.
+    let has_passed = |machine: &TalosMachine| {
+        facts.operation.entries().iter().any(|entry| {
+            machine.metadata.name.as_ref() == Some(&entry.name)
+                && entry.phase == MachineOperationPhase::Completed
+                && entry.was_healthy == Some(true)
+        })
+    };
+    let failing: Vec<_> = facts
+        .machines
+        .iter()
+        .filter(|other| may_be_failing(other, facts.now) && !has_passed(other))
+        .filter_map(|other| Some((other, unproven_content(other)?)))
+        .collect();
+    by_machine(facts.rebooted().filter_map(|machine| {
+        let last = LastChange::of(machine);
+        let staged = &last.newly_staged()?.content;
+        let name = failing
+            .iter()
+            .filter(|(other, change)| {
+                other.metadata.name != machine.metadata.name && change.overlaps(staged)
+            })
+            .map(|(other, _)| other.label())
+            .min()?;
+        let text = format!(
+            "the reboot waits until machine {name}, which has the same change, is healthy again"
+        );
+        Some((
+            machine.label(),
+            Finding::warning(text).holding(Hold::UntilChanged),
         ))
     }))
 }

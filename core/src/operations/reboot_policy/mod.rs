@@ -18,7 +18,7 @@ mod tests;
 use crate::last_change::reboot_record;
 pub use crate::machines::{RebootProgress, is_rolling};
 pub use progress::progress;
-pub(super) use revise::{await_verdict, is_uncordoning, record_staged_change, revised_entries};
+pub(super) use revise::{is_uncordoning, record_staged_change, revised_entries};
 pub use start::{Decision, decide, missing_operation};
 
 use super::kinds::Request;

@@ -6,17 +6,17 @@
 use super::{due_reboot, is_rolling, may_reboot, staged_change};
 use crate::common::time::elapsed;
 use crate::last_change::{
-    ChangeState, LastChange, Release, may_have_inherited_change, reboot_record, unproven_content,
+    ChangeState, Content, Release, may_have_inherited_change, reboot_record, unproven_content,
 };
 use crate::machines::change::gate;
-use crate::machines::change::verdict::{awaits_verdict, may_be_lost_in_boot};
+use crate::machines::change::verdict::awaits_verdict;
 use crate::operations::entry_flag;
 use crate::operations::kinds::{MACHINES_MAX, canary, one_at_a_time};
 use crate::operations::steps::{StagedConfiguration, Step, window};
-use crate::operations::{CONSENT, Halt, OperationFacts, worker_first};
+use crate::operations::{CONSENT, OperationFacts, worker_first};
 use crate::talos::membership::{health, is_powered_off, is_ready, is_running, is_silent};
 use crate::{HasConditions as _, MachineExt as _, OperationExt as _};
-use ichor_crds::MachineOperationPhase::{Completed, Held, InProgress, Pending};
+use ichor_crds::MachineOperationPhase::{Held, InProgress, Pending};
 use ichor_crds::conditions::{WAITING, machine::CLUSTER_TRANSITIONING};
 use ichor_crds::{MachineOperationStatus, OperationPhase, TalosCluster, TalosMachine};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -120,39 +120,6 @@ fn revise(entry: &mut MachineOperationStatus, cluster: &TalosCluster, facts: &Op
     }
 }
 
-/// Returns a wait while the next machine would boot a change with which another machine has just
-/// become unhealthy or silent. A person or an upgrade may have rebooted that machine, so this
-/// operation does not know of it [one-gate].
-pub(in crate::operations) fn await_verdict(facts: &OperationFacts) -> Option<Halt> {
-    let entries = facts.operation.entries();
-    if entries.iter().any(|entry| entry.phase == InProgress) {
-        return None;
-    }
-    let next = entries.iter().find(|entry| entry.phase == Pending)?;
-    let (next, others): (Vec<_>, Vec<_>) = facts
-        .machines
-        .iter()
-        .partition(|machine| machine.name_any() == next.name);
-    let last = LastChange::of(next.first()?);
-    let staged = &last.newly_staged()?.content;
-    // The status of a machine that this operation has just seen healthy may lag behind.
-    let has_passed = |other: &TalosMachine| {
-        entries.iter().any(|entry| {
-            entry.name == other.name_any() && entry.phase == Completed && entry.boot_id.is_some()
-        })
-    };
-    let name = others
-        .into_iter()
-        .filter(|other| awaits_verdict(other, facts.now) || may_be_lost_in_boot(other, facts.now))
-        .filter(|other| !has_passed(other))
-        .filter(|other| unproven_content(other).is_some_and(|booted| booted.overlaps(staged)))
-        .map(TalosMachine::label)
-        .min()?;
-    let text =
-        format!("machine {name} may have booted the same change, and has yet to become healthy");
-    Some(Halt::wait(CLUSTER_TRANSITIONING, text))
-}
-
 /// Whether the entry is a control plane that waits because etcd cannot spare it. Such a wait may
 /// last long, so the other machines go first.
 fn is_needed_by_etcd(
@@ -209,6 +176,16 @@ fn may_go_on_without(
                         && !is_running(other)
                         && due_reboot(cluster, other).is_some()
                 })
+        }
+        // A machine that was powered off before its verdict gets none. The others may go on once they
+        // have staged something else, such as a correction.
+        ChangeState::Settling if is_powered_off(machine) && !may_have_inherited_change(machine) => {
+            let booted = unproven_content(machine).unwrap_or(Content::NOTHING);
+            let staged: Vec<_> = others
+                .filter(|other| due_reboot(cluster, other).is_some())
+                .filter_map(unproven_content)
+                .collect();
+            !staged.is_empty() && !staged.iter().any(|change| change.overlaps(&booted))
         }
         // The reconciler of the machine has not marked the change as failed yet, so nothing would
         // keep the other machines from booting it.

@@ -507,3 +507,72 @@ fn a_worker_goes_first_with_the_edit_of_the_failed_try_of_a_control_plane() {
         Run(2),
     ]);
 }
+
+#[test]
+fn one_failed_read_does_not_let_a_repaired_machine_get_what_has_failed_on_another() {
+    play(&[
+        Do(PowerOff(3)),
+        Do(Commit(Sysctl, Unusable)),
+        Run(2),
+        Do(Repair),
+        Run(5),
+        Do(Commit(Sysctl, Sickens)),
+        Run(8),
+        Inject(Fails(4, "controller_log")),
+        Run(1),
+    ]);
+}
+
+#[test]
+fn a_rollout_does_not_boot_a_setting_whose_trial_is_failing() {
+    play(&[
+        OnlyWorkers,
+        Do(Rolling(true)),
+        Do(Edit(Name, Sickens)),
+        Run(2),
+        Inject(Fails(3, "store_report")),
+        Inject(Fails(3, "store_report")),
+        Run(2),
+        Do(Commit(Env, Good)),
+        Inject(Fails(3, "store_record")),
+        First(&[Machine(4), Operations, Operations]),
+        Run(1),
+        First(&[Operations, Operations, Operations]),
+        Run(3),
+    ]);
+}
+
+#[test]
+fn the_reboot_policy_leaves_a_worker_that_is_powered_off_before_its_verdict() {
+    play_unless_inherited(
+        STUCK,
+        &[
+            OnlyWorkers,
+            Do(Rolling(true)),
+            Do(Edit(Env, Sickens)),
+            Run(5),
+            Do(Edit(Link, Good)),
+            Run(3),
+            Do(PowerOff(3)),
+            Do(Edit(Link, Absent)),
+            Do(Edit(Env, Good)),
+        ],
+    );
+}
+
+#[test]
+fn a_change_that_is_staged_after_a_failed_try_holds_no_revert() {
+    play_unless_inherited(
+        STUCK,
+        &[
+            Do(Rolling(true)),
+            Do(Edit(Sysctl, Good)),
+            Run(14),
+            Do(Edit(Link, Good)),
+            Inject(KilledBeforeCall(0)),
+            Run(14),
+            Do(BlockDrain(0)),
+            Do(Edit(Env, Good)),
+        ],
+    );
+}
