@@ -291,11 +291,7 @@ impl Inventory {
         {
             return own;
         }
-        let off = self.members(&machine.cluster).find(|(name, other)| {
-            other.is_control_plane
-                && other.assess(name, self.activities.values(), now).level == Level::PoweredOff
-        });
-        let Some((_, off)) = off else {
+        let Some((_, off)) = self.powered_off_control_plane(&machine.cluster, now) else {
             return own;
         };
         let text = format!(
@@ -303,6 +299,18 @@ impl Inventory {
             off.label
         );
         Assessment::new(Level::Waiting, CONTROL_PLANE_OFF, text)
+    }
+
+    /// Returns a control plane of a cluster that is off on purpose, with its name.
+    pub(super) fn powered_off_control_plane<'a>(
+        &'a self,
+        cluster: &'a str,
+        now: Timestamp,
+    ) -> Option<(&'a String, &'a MachineDigest)> {
+        self.members(cluster).find(|(name, machine)| {
+            machine.is_control_plane
+                && machine.assess(name, self.activities.values(), now).level == Level::PoweredOff
+        })
     }
 
     /// Returns the state of a staged machine while others are about to stage a change, too. A

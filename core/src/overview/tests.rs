@@ -49,7 +49,7 @@ pub(super) fn other(kind: &'static str, level: Level) -> Item {
     }
 }
 
-fn operation(kind: &str, status: &Value) -> Digest {
+pub(super) fn operation(kind: &str, status: &Value) -> Digest {
     let operation = json!({
         "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosOperation",
         "metadata": {"name": "x", "annotations": {REQUESTED_BY: "alice"}},

@@ -1,7 +1,7 @@
 //! Tests the advice about machines that are gone, and about their members of etcd.
 
 use super::tests::{FLUX, add_operation, insert_operation, status, with};
-use crate::overview::tests::{cluster, condition, inventory, machine, now};
+use crate::overview::tests::{cluster, condition, inventory, machine, now, operation};
 use crate::overview::{Level, sentences};
 use serde_json::json;
 
@@ -86,4 +86,25 @@ fn an_operation_from_git_without_its_machine_is_deleted_in_git() {
     let advice = &status(&all)[0].1;
     assert!(advice.contains("delete it in Git"), "{advice}");
     assert!(!advice.contains("operation cancel"), "{advice}");
+}
+
+#[test]
+fn the_advice_for_a_change_that_waits_for_a_powered_off_control_plane_names_that_machine() {
+    let machines = [
+        machine("a", "Converged"),
+        machine("b", "ClusterTransitioning"),
+    ];
+    let mut all = inventory(cluster(), &machines);
+    let entry = json!({"name": "a", "phase": "Completed", "bootID": "boot-1", "completedAt": "2026-12-01T11:59:00Z"});
+    let completed = json!({"phase": "Completed", "machines": [entry]});
+    all.insert("x", operation("powerOff", &completed));
+    let advice = sentences(&all.machine_steps("b", now()), "ichor-system");
+    assert!(
+        advice.starts_with("Power on that control plane"),
+        "{advice}"
+    );
+    assert!(
+        advice.ends_with("ichor machine remove a --cluster prod --unreachable"),
+        "{advice}"
+    );
 }

@@ -119,13 +119,11 @@ impl Inventory {
             LOCKED_OUT => Step::say(REPAIR_FIREWALL),
             reason::PAUSED => self.unpause_step(name, machine),
             CONTROL_PLANE_OFF => {
-                return vec![
-                    Step::say("Power on that control plane"),
-                    Step::ichor(
-                        ONLY_IF_GONE,
-                        format!("machine remove NAME --cluster {cluster} --unreachable"),
-                    ),
-                ];
+                let recovery = "Power on that control plane";
+                match self.powered_off_control_plane(cluster, now) {
+                    Some((off, digest)) => return self.unreachable_row(recovery, off, digest, now),
+                    None => Step::say(recovery),
+                }
             }
             _ if needs_person
                 && (machine.has_failed_change || machine.awaits == Awaits::FailedChange) =>
