@@ -101,6 +101,12 @@ pub(crate) fn has_undecided_fault(facts: &Facts) -> bool {
         .any(|failed| failed.breaks_boot() && !failed.is_current && !blamed.contains(failed))
 }
 
+/// Whether the last change may have broken a controller without Ichor having seen it. After a
+/// further change, that fault would look older than both.
+pub(crate) fn may_have_unseen_fault(facts: &Facts) -> bool {
+    facts.checks.controller_log == ControllerLog::Unreadable && !is_recovery_unread(facts)
+}
+
 /// Whether Talos may have failed to update the static Pods for the running configuration. The old
 /// API server then stays ready, so its readiness proves nothing about the change.
 pub(crate) fn may_keep_old_pods(facts: &Facts) -> bool {

@@ -21,7 +21,9 @@ use crate::last_change::{
 };
 use crate::machines::hold::Hold;
 use crate::machines::{Comparison, Facts, Settings};
-use crate::talos::membership::{health, is_configured, is_ready, is_running, is_silent};
+use crate::talos::membership::{
+    health, is_configured, is_powered_off, is_ready, is_running, is_silent,
+};
 use ichor_crds::conditions::machine as reason;
 use ichor_crds::{RiskyChange, TalosMachine, TalosMachineStatus};
 use ichor_machineconfig::{Effect, effect};
@@ -350,9 +352,11 @@ fn unconfirmed_try_blocker(
     other: &TalosMachine,
 ) -> Option<Blocker> {
     // A responding machine removes `status.networkTry` in its own reconcile. A silent machine keeps
-    // that field, so the field is ignored here once the change is released.
-    let is_released =
-        matches!(ChangeState::of(other), ChangeState::Released(_)) && is_silent(other);
+    // that field, so the field is ignored here once the change is released. A machine that was
+    // powered off with a later staged change gets no verdict, which could be released.
+    let state = ChangeState::of(other);
+    let is_released = (matches!(state, ChangeState::Released(_)) && is_silent(other))
+        || (state == ChangeState::Staged && is_powered_off(other));
     if is_released || try_record(other).is_none() {
         return None;
     }

@@ -384,14 +384,17 @@ fn unread_boot(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Ho
 }
 
 /// `ClusterTransitioning`: a record is either staged or on trial. If both were mixed, a repair by hand would look like a missing reboot. A try
-/// waits, too: if Talos undid it, the earlier change would be blamed for its aftermath.
+/// waits, too: if Talos undid it, the earlier change would be blamed for its aftermath. And any change waits while it could hide a
+/// fault of the earlier one.
 fn own_trial(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
     let update = upkeep.update()?;
     let last = unproven_content(&facts.machine)?;
     let is_other_try = confirmation::try_timeout(facts, update, settings).is_some()
         && judged_state(facts, settings) == ChangeState::Settling
         && !last.shares_section(update);
-    let waits = (upkeep.effect() == Effect::Reboot || is_other_try)
+    let waits = (upkeep.effect() == Effect::Reboot
+        || is_other_try
+        || defects::may_have_unseen_fault(facts))
         && matches!(facts.trial, Trial::Watched(_))
         && (arrival(facts) == Arrival::Arrived
             || ChangeState::of(&facts.machine) == ChangeState::Unanswered)

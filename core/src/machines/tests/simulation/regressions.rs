@@ -10,8 +10,8 @@ use super::scenario::Step::{Do, First, Inject, OnlyWorkers, Run};
 use super::scenario::{play, play_unless_inherited};
 use super::schedule::Work::{Machine, Operations};
 use super::world::Event::{
-    AddMachine, BlockDrain, Commit, Edit, HideBoot, Pause, PowerOff, Reboot, Remove, Repair,
-    Rolling, Upgrade,
+    Accept, AddMachine, BlockDrain, Commit, Edit, HideBoot, Pause, PowerOff, Reboot, Remove,
+    Repair, Rolling, Upgrade,
 };
 
 const STUCK: &str = "a correction does not get through";
@@ -575,4 +575,33 @@ fn a_change_that_is_staged_after_a_failed_try_holds_no_revert() {
             Do(Edit(Env, Good)),
         ],
     );
+}
+
+#[test]
+fn an_edit_during_a_trial_does_not_hide_an_unread_fault() {
+    play(&[
+        Do(Commit(Sysctl, Unusable)),
+        Run(1),
+        Do(Edit(Label, Absent)),
+        Inject(Fails(3, "are_sources_current")),
+        Run(1),
+        Inject(Fails(3, "controller_log")),
+        Run(1),
+        First(&[Machine(4)]),
+        Run(8),
+    ]);
+}
+
+#[test]
+fn the_failed_try_of_a_worker_that_is_off_with_a_staged_change_holds_no_new_machine() {
+    play(&[
+        Do(Edit(Link, Kills)),
+        Run(8),
+        Do(Edit(Env, Good)),
+        Run(1),
+        Do(Accept),
+        Run(1),
+        Do(PowerOff(3)),
+        Do(AddMachine),
+    ]);
 }
