@@ -17,8 +17,14 @@ pub async fn reclaim_orphan(ichor: &Release<'_>) -> Result<()> {
     wait_for_status(ichor, "running").await?;
     let admin = ichor.kubectl();
     let orphan = Orphan::start(ichor.cluster).await?;
+    // The reclaim dials the endpoint to look for volumes, so that is a closed port of the orphan.
+    let endpoint = format!("https://{}:1", orphan.address);
     admin
-        .apply(&fixtures::talos_cluster(CLUSTER, &orphan.bundle().await?))
+        .apply(&fixtures::talos_cluster(
+            CLUSTER,
+            &endpoint,
+            &orphan.bundle().await?,
+        ))
         .await?;
 
     let path = plugins(admin)?;

@@ -183,12 +183,14 @@ pub async fn set_up(admin: &Kubectl) -> Result<()> {
 /// Creates a TalosCluster and deletes its secrets bundle, which only admission needs.
 pub async fn add_cluster(admin: &Kubectl, name: &str) -> Result<()> {
     let bundle = Bundle::generate()?.yaml()?;
-    admin.apply(&talos_cluster(name, &bundle)).await?;
+    admin
+        .apply(&talos_cluster(name, "https://10.0.0.1:6443", &bundle))
+        .await?;
     admin.delete_bundle(name).await
 }
 
-/// Returns a TalosCluster and its Secret. A controller may dial the endpoint, so that is a closed port on loopback.
-pub fn talos_cluster(name: &str, bundle: &str) -> String {
+/// Returns a TalosCluster and its Secret.
+pub fn talos_cluster(name: &str, endpoint: &str, bundle: &str) -> String {
     let secret = json!({
         "apiVersion": "v1", "kind": "Secret", "metadata": {"name": format!("{name}-bundle"), "namespace": NAMESPACE},
         "stringData": {"bundle": bundle},
@@ -197,7 +199,7 @@ pub fn talos_cluster(name: &str, bundle: &str) -> String {
         "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosCluster",
         "metadata": {"name": name, "namespace": NAMESPACE},
         "spec": {
-            "endpoint": "https://127.0.0.1:1", "talosVersion": "v1.13.5", "kubernetesVersion": "v1.35.4",
+            "endpoint": endpoint, "talosVersion": "v1.13.5", "kubernetesVersion": "v1.35.4",
             "secretsBundleRef": {"name": format!("{name}-bundle")}, "kubernetesAccess": "self",
         },
     });
