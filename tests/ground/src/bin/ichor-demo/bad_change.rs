@@ -20,6 +20,7 @@ spec:
 ";
 
 const STATUS: &str = "ichor status --cluster edge";
+const OTHERS_WAIT: &str = "These machines wait: edge-cp-1, edge-cp-2, edge-cp-3";
 
 /// Runs the steps, and fails at the first one with an unexpected result.
 pub(crate) async fn run(alice: &Person, fleet: &Fleet) -> Result<()> {
@@ -28,14 +29,15 @@ pub(crate) async fn run(alice: &Person, fleet: &Fleet) -> Result<()> {
     );
     alice.save(FILE, PATCH)?;
     alice.run(&format!("kubectl apply -f {FILE}")).await?;
-    wait_for_status(alice, "change failed").await?;
+    // The other machines report their wait only after the first one has reported its failure.
+    wait_for_status(alice, OTHERS_WAIT).await?;
 
     print("\nThe bad change stops at the first machine.");
     let shown = [
         "Cluster edge: ",
         "BROKEN",
         "Patch more-pods has failed",
-        "These machines wait",
+        OTHERS_WAIT,
         "Revert patch",
         "kubectl delete ",
     ];
