@@ -87,7 +87,7 @@ pub async fn apply<W: Writer>(
 
 /// The result of [`send`].
 enum Sent {
-    /// Nothing was stored or sent, because the objects have changed since the decision.
+    /// Nothing was stored or sent, because the objects or the status have changed since the decision.
     Outdated,
     /// Nothing was sent, because the operation with this name has begun on another control plane.
     /// The change is already recorded in the status.
@@ -112,6 +112,10 @@ async fn send<W: Writer>(
         with_rollout(process, &facts.machine, |rollout| {
             plan.note_record(rollout, &facts.machine);
         });
+    } else if plan.staged && is_store_behind(process, facts).await? {
+        // The record is known only from the store, and the report of a failed call may have removed
+        // it since.
+        return Ok(Sent::Outdated);
     }
     // A change and an operation each write their own status first, and then read the other's
     // [one-control-plane-at-a-time]. So an operation that began earlier is found here, and one that
@@ -125,6 +129,12 @@ async fn send<W: Writer>(
         }
     }
     Ok(Sent::Called(process.send(plan).await))
+}
+
+/// Whether the API server has another record of a staged configuration than the store.
+async fn is_store_behind<W: Writer>(process: &W, facts: &Facts) -> anyhow::Result<bool> {
+    let live = process.live_machine(&facts.machine.name_any()).await?;
+    Ok(live.is_none_or(|live| staged_hash(&live) != staged_hash(&facts.machine)))
 }
 
 /// Makes the running configuration permanent. The call is safe to repeat, so the status shows the
@@ -143,11 +153,10 @@ pub async fn confirm<W: Writer>(
     }
     // No write precedes this call, so no conflict reveals a store that is behind. The machine may
     // have staged its correction by now, and must not drop that [read-live-before-acting].
-    if ChangeState::of(&facts.machine) == ChangeState::Staged {
-        let live = process.live_machine(&name).await?;
-        if live.is_none_or(|live| staged_hash(&live) != staged_hash(&facts.machine)) {
-            return Ok(Next::After(settings.watch));
-        }
+    if ChangeState::of(&facts.machine) == ChangeState::Staged
+        && is_store_behind(process, facts).await?
+    {
+        return Ok(Next::After(settings.watch));
     }
     match process.confirm(&plan.connection, &plan.hash).await {
         Answer::Accepted => {

@@ -9,7 +9,7 @@ use crate::machines::{
     reboot_since,
 };
 use crate::operations::acting::{
-    actor, boot_id_before_reboot, expects_return, has_powered_off, joins_as_replacement,
+    actor, boot_id_before_reboot, expects_return, joins_as_replacement, last_power_off,
 };
 use crate::operations::awaits_endpoint;
 use crate::operations::beside::operation_on;
@@ -49,6 +49,7 @@ pub fn facts(process: &impl Process, machine: &TalosMachine) -> Facts {
         tried: run_try_timer(process, machine),
         ..Ages::default()
     };
+    let power_off = last_power_off(machine, operations().map(|operation| &**operation));
     let requests = Requests {
         is_awaited: actor
             .iter()
@@ -57,7 +58,8 @@ pub fn facts(process: &impl Process, machine: &TalosMachine) -> Facts {
             .as_ref()
             .and_then(|actor| boot_id_before_reboot(machine, actor, operations())),
         actor,
-        was_powered_off: has_powered_off(machine, operations().map(|operation| &**operation)),
+        was_powered_off: power_off.is_some(),
+        power_off_began_at: power_off.and_then(|entry| Some(entry.started_at.as_ref()?.0)),
         policy_reboot: policy_reboot(process, machine),
         replaces: joins_as_replacement(machine, operations()),
         restore_awaits_endpoint: operations()

@@ -7,7 +7,9 @@ use super::reboot_policy::is_policy_reboot;
 use crate::machines::Actor;
 use crate::reclaim::CompetingReclaim;
 use crate::{MachineExt as _, OperationExt as _, Parsed};
-use ichor_crds::{MachineOperationPhase, MachineReclaim, TalosMachine, TalosOperation};
+use ichor_crds::{
+    MachineOperationPhase, MachineOperationStatus, MachineReclaim, TalosMachine, TalosOperation,
+};
 use kube::ResourceExt;
 
 /// Whether the machine is the new control plane in an unfinished replacement, and joins etcd before
@@ -95,16 +97,17 @@ pub fn expects_return<'a>(
     operation.is_none_or(|operation| operation.failure_reason().is_none())
 }
 
-/// Whether a completed power-off has ended the last known boot of a machine [off-on-purpose].
+/// Returns the entry of the completed power-off that has ended the last known boot of a machine
+/// [off-on-purpose].
 ///
 /// Power-offs by Ichor 0.5.0 or older do not set the flag in the operation's `status.machines`, and
 /// are ignored. Otherwise, upgrading Ichor would start a rollout that has been waiting for the
 /// machine.
-pub fn has_powered_off<'a>(
+pub fn last_power_off<'a>(
     machine: &TalosMachine,
     operations: impl IntoIterator<Item = &'a TalosOperation>,
-) -> bool {
-    let boot = machine.boot_id();
+) -> Option<&'a MachineOperationStatus> {
+    let boot = machine.boot_id()?;
     let power_offs = operations.into_iter().filter(|operation| {
         matches!(
             Request::of(&operation.spec),
@@ -112,11 +115,10 @@ pub fn has_powered_off<'a>(
         )
     });
     let mut entries = power_offs.flat_map(TalosOperation::entries);
-    boot.is_some()
-        && entries.any(|entry| {
-            entry.phase == MachineOperationPhase::Stopped
-                && entry_flag::may_rollouts_skip(entry)
-                && entry.boot_id.as_deref() == boot
-                && entry.name == machine.name_any()
-        })
+    entries.find(|entry| {
+        entry.phase == MachineOperationPhase::Stopped
+            && entry_flag::may_rollouts_skip(entry)
+            && entry.boot_id.as_deref() == Some(boot)
+            && entry.name == machine.name_any()
+    })
 }

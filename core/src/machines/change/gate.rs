@@ -124,9 +124,9 @@ pub(crate) fn first_configuration_hold(facts: &Facts, settings: &Settings) -> Op
     Some(hold_for(facts, blocker, settings))
 }
 
-/// Whether a person has accepted the failed try of a control plane, which cannot repeat it because
-/// another control plane is stopped. Other machines would wait for that try without an end, even
-/// the replacement of the stopped one.
+/// Whether a person has accepted the failed try of a machine that cannot repeat it. Either the
+/// machine is silent, or it is a control plane while another one is stopped. Other machines would
+/// wait for that try without an end, even the replacement of the stopped one.
 fn cannot_try_again(other: &TalosMachine, facts: &Facts) -> bool {
     let state = ChangeState::of(other);
     // A try that went to a broken machine is not in the record of its change, so accepting the try
@@ -136,13 +136,14 @@ fn cannot_try_again(other: &TalosMachine, facts: &Facts) -> bool {
         .is_some_and(|(entry, cluster)| cluster.spec.accept.contains(&entry.acceptance()));
     let is_accepted = state == ChangeState::Released(Release::Accepted)
         || (is_try_accepted && state.failure().is_none());
+    let guards_quorum = other.is_control_plane()
+        && facts.others.control_planes.iter().any(|third| {
+            third.metadata.name != other.metadata.name && is_configured(third) && !is_running(third)
+        });
     is_accepted
         && has_failed_try(other)
         && !may_have_inherited_change(other)
-        && other.is_control_plane()
-        && facts.others.control_planes.iter().any(|third| {
-            third.metadata.name != other.metadata.name && is_configured(third) && !is_running(third)
-        })
+        && (is_silent(other) || guards_quorum)
 }
 
 /// Returns why an operation must not reboot a machine: it has staged a failed change, or its status
@@ -375,7 +376,9 @@ fn unconfirmed_try_blocker(
         Delivery::Update(..) | Delivery::Boot(_) => return None,
     };
     let consent = if has_failed_try(other) && is_silent(other) {
+        // The try of a revert has no recorded change, so its consent names the try itself.
         try_again(other)
+            .or_else(|| try_again_of_try(other).filter(|_| !may_have_inherited_change(other)))
     } else {
         None
     };

@@ -282,8 +282,8 @@ fn find_failure(
         Trial::Watched(_) => false,
         Trial::Failed | Trial::Passed => {
             let recorded_at = change.recorded_at.unwrap_or(seen.stamp.now);
-            seen.time_since(seen.unhealthy_since.max(recorded_at)) >= settle
-                && !is_return_awaited(last, seen)
+            let has_lasted = seen.time_since(seen.unhealthy_since.max(recorded_at)) >= settle;
+            (has_lasted || is_powered_off_sick(change, seen)) && !is_return_awaited(last, seen)
         }
     };
     if earlier.is_none() && !(is_overdue && is_blamed(last, seen)) {
@@ -293,6 +293,14 @@ fn find_failure(
     } else {
         Some(Failure::Lost)
     }
+}
+
+/// Whether the machine fell sick with its change, and had not recovered when Ichor powered it off.
+/// The verdict cannot wait for the settle time, because no later reading would give one.
+fn is_powered_off_sick(change: &Unproven, seen: &Observation<'_>) -> bool {
+    let times = change.recorded_at.zip(seen.power_off_began_at);
+    seen.contact == Contact::PoweredOff
+        && times.is_some_and(|(changed, off)| (changed..off).contains(&seen.unhealthy_since))
 }
 
 /// Whether a request still gives the machine time to come back.
@@ -329,6 +337,18 @@ fn is_undone(
     differs
         && seen.contact.arrival(Some(change)) == Arrival::Arrived
         && !has_staged_edit(last, seen)
+        && !runs_later_edit(last, change, seen)
+}
+
+/// Whether a broken machine runs exactly what Ichor has sent it after its change. A part that it
+/// lacks was then reverted by Ichor. The record keeps such a part if the revert was sent as a try,
+/// because Talos might have taken that try back.
+fn runs_later_edit(last: &LastChange, change: &Unproven, seen: &Observation<'_>) -> bool {
+    let times = change.recorded_at.zip(seen.applied_at);
+    last.state() == ChangeState::Failed(Failure::Unhealthy)
+        && last.tried.is_none()
+        && times.is_some_and(|(changed, applied)| changed < applied)
+        && seen.running_hash == seen.applied_hash
 }
 
 /// Returns the record that says that the change is in this state.

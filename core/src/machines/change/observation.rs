@@ -27,6 +27,8 @@ pub(super) struct Observation<'a> {
     pub(super) unhealthy_since: Timestamp,
     /// Which request expects the machine to be away.
     pub(super) awaited: Awaited,
+    /// When the power-off began that has ended the machine's last boot.
+    pub(super) power_off_began_at: Option<Timestamp>,
 
     /// The running configuration, compared with the rendered one.
     pub(super) compared: Compared<'a>,
@@ -34,6 +36,8 @@ pub(super) struct Observation<'a> {
     pub(super) needs_reboot: bool,
     /// The hash of the configuration that Ichor has last applied or found.
     pub(super) applied_hash: Option<&'a str>,
+    /// When Ichor has last applied or confirmed a configuration.
+    pub(super) applied_at: Option<Timestamp>,
     pub(super) running_hash: Option<&'a str>,
     /// The hash of the configuration for the next boot.
     pub(super) next_hash: Option<&'a str>,
@@ -79,6 +83,7 @@ pub(super) enum Awaited {
 impl<'a> Observation<'a> {
     pub(super) fn of(facts: &'a Facts) -> Self {
         let upkeep = facts.upkeep.as_ref();
+        let status = facts.machine.status.as_ref();
         let compared = match upkeep.map(|upkeep| &upkeep.comparison) {
             Some(Comparison::Unchanged) => Compared::Unchanged,
             Some(Comparison::Update(update)) => Compared::Now(update),
@@ -98,9 +103,11 @@ impl<'a> Observation<'a> {
             healthy_since: health_since(facts, "True"),
             unhealthy_since: health_since(facts, "False"),
             awaited,
+            power_off_began_at: facts.requests.power_off_began_at,
             compared,
             needs_reboot: upkeep.is_some_and(|upkeep| upkeep.effect() == Effect::Reboot),
             applied_hash: facts.machine.applied_hash(),
+            applied_at: status.and_then(|status| Some(status.applied_at.as_ref()?.0)),
             running_hash: running_hash(facts),
             next_hash: next_hash(facts),
             declared: facts.declared(),

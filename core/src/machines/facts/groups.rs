@@ -6,6 +6,7 @@ use crate::config::links::Links;
 use crate::git::pruned::Count;
 use crate::talos::controllers::Subnets;
 use crate::talos::volumes::Volumes;
+use k8s_openapi::jiff::Timestamp;
 use std::fmt;
 use std::time::Duration;
 
@@ -94,6 +95,8 @@ pub struct Requests {
     pub rebooted_on: Option<String>,
     /// Whether a completed power-off has ended the boot in the machine's status.
     pub was_powered_off: bool,
+    /// When that power-off began to work on the machine.
+    pub power_off_began_at: Option<Timestamp>,
     /// How far the reboot policy has got with the machine.
     pub policy_reboot: RebootProgress,
     /// Whether the machine replaces another control plane (`replaceControlPlane`).

@@ -6,7 +6,7 @@ use super::undone::changed;
 use super::upkeep::{ENV, SYSCTL, joined, member, objects};
 use super::*;
 use crate::last_change::{ChangeState, Failure};
-use crate::operations::acting::has_powered_off;
+use crate::operations::acting::last_power_off;
 
 /// Returns a machine that has been silent for an hour. Its operation was deleted meanwhile.
 fn after_an_hour(machine: TalosMachine, was_powered_off: bool) -> Facts {
@@ -78,9 +78,9 @@ fn only_a_power_off_of_this_release_on_the_last_boot_counts() {
         ("older", Some(true), false),
         ("last", None, false),
     ] {
-        let mut operation = completed_power_off(&machine, boot);
+        let mut operation = completed_power_off(&machine, boot, now());
         operation.status.get_or_insert_default().machines[0].warned = warned;
-        assert_eq!(has_powered_off(&machine, [&operation]), want);
+        assert_eq!(last_power_off(&machine, [&operation]).is_some(), want);
     }
 }
 

@@ -4,6 +4,7 @@ use super::api_server::OpenRecord;
 use super::scenario::Fault;
 use super::world::World;
 use crate::config::configuration::Rendered;
+use crate::last_change::staged_hash;
 use crate::machine_reconciler::Unread;
 use crate::machines::tests::{failure, in_maintenance, runs};
 use crate::machines::{ApplyPlan, ConfigurationPlan, Connection, DryRun, Reading};
@@ -107,6 +108,11 @@ impl World {
     }
 
     pub fn apply(&mut self, index: usize, plan: &ApplyPlan<u32>) -> Answer {
+        self.require(
+            !plan.staged
+                || staged_hash(&self.machines[index].object) == Some(plan.configuration.hash()),
+            "a change is staged without its record",
+        );
         if self.reach(index, plan.connection).is_err() {
             return Answer::not_sent("the connection is closed");
         }

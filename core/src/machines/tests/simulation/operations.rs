@@ -19,6 +19,7 @@ use crate::talos::controllers::NextBoot;
 use ichor_crds::conditions::machine::CLUSTER_TRANSITIONING;
 use ichor_crds::{EtcdMemberView, MachineOperationPhase, TalosMachine, TalosOperation};
 use ichor_machineconfig::{Difference, Effect};
+use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
 use serde_json::json;
 use std::time::Duration;
@@ -52,12 +53,15 @@ impl World {
         self.machines[index].hides_boot = false;
         self.work(vec![Work::Machine(index)]);
         self.has_faults = has_faults;
+        // The operation begins after that reading.
+        let began_at = self.now() + Duration::from_secs(1);
         let machine = &mut self.machines[index];
         machine.is_off = machine.is_installed && !machine.is_silent();
         if machine.is_off {
             self.power_offs.push(completed_power_off(
                 &machine.object,
                 &machine.boot.to_string(),
+                began_at,
             ));
         }
     }
@@ -292,12 +296,16 @@ pub fn is_working(operation: &TalosOperation) -> bool {
         && !preflight::is_held(operation)
 }
 
-pub fn completed_power_off(machine: &TalosMachine, boot: &str) -> TalosOperation {
+pub fn completed_power_off(
+    machine: &TalosMachine,
+    boot: &str,
+    began_at: Timestamp,
+) -> TalosOperation {
     let name = machine.name_any();
     let operation = json!({
         "metadata": {"name": "off"},
         "spec": {"clusterRef": {"name": "prod"}, "kind": "powerOff", "node": {"name": name, "machine": name}},
-        "status": {"phase": "Completed", "machines": [{"name": name, "phase": "Stopped", "bootID": boot, "warned": true}]},
+        "status": {"phase": "Completed", "machines": [{"name": name, "phase": "Stopped", "bootID": boot, "startedAt": began_at, "warned": true}]},
     });
     serde_json::from_value(operation).expect("an operation")
 }

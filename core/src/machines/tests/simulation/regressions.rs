@@ -605,3 +605,53 @@ fn the_failed_try_of_a_worker_that_is_off_with_a_staged_change_holds_no_new_mach
         Do(AddMachine),
     ]);
 }
+
+#[test]
+fn a_worker_that_is_powered_off_while_sick_with_its_change_gets_a_verdict() {
+    for value in [Sickens, Stalls] {
+        play(&[
+            Do(Edit(Env, value)),
+            Run(3),
+            Do(Reboot(3)),
+            Do(PowerOff(3)),
+            Run(8),
+            Do(AddMachine),
+            Run(2),
+        ]);
+    }
+}
+
+#[test]
+fn the_failed_try_of_a_revert_can_be_accepted_while_its_machine_is_off() {
+    play(&[
+        Do(Edit(Link, Good)),
+        Run(2),
+        Do(Edit(Link, Absent)),
+        Run(1),
+        Do(PowerOff(3)),
+        Do(AddMachine),
+    ]);
+}
+
+#[test]
+fn a_part_that_a_try_has_reverted_on_a_broken_machine_is_not_undone_when_it_returns() {
+    play(&[
+        Do(Commit(Sysctl, Sickens)),
+        Run(8),
+        Do(Edit(Label, Absent)),
+        Do(Edit(Link, Good)),
+        Run(1),
+        Do(Edit(Label, Good)),
+        Run(3),
+    ]);
+}
+
+#[test]
+fn a_change_is_not_staged_on_a_record_that_only_the_store_still_has() {
+    play(&[
+        Do(Edit(Env, Good)),
+        Inject(Fails(3, "send")),
+        Inject(Stale(3, "store_report")),
+        Run(3),
+    ]);
+}
