@@ -3,7 +3,7 @@
 use mimalloc::MiMalloc;
 use std::process::ExitCode;
 
-/// The allocator of musl, which the image would use otherwise, is slow with several threads.
+/// The allocator of musl, which published releases would use otherwise, is slow with several threads.
 #[global_allocator]
 static ALLOCATOR: MiMalloc = MiMalloc;
 
