@@ -7,6 +7,7 @@ use crate::controller::{
 };
 use crate::kit::events::Events;
 use crate::kit::{Manager, Stores};
+use crate::runtime::elector::wait_until_leading;
 use crate::runtime::metrics::Metrics;
 use crate::runtime::supervisor::Supervisor;
 use ichor_core::overview::LEADER_LEASE;
@@ -94,14 +95,13 @@ impl Reconcilers {
     /// Waits until this process is the leader, then runs the reconcilers until `stop`.
     pub(super) async fn run(
         self,
-        mut led: watch::Receiver<bool>,
+        led: watch::Receiver<bool>,
         stop: CancellationToken,
     ) -> anyhow::Result<()> {
         let _drained = self.drained.clone().drop_guard();
         self.metrics.leading(LEADER_LEASE, false);
-        tokio::select! {
-            () = stop.cancelled() => return Ok(()),
-            led = led.wait_for(|leading| *leading) => { led?; }
+        if !wait_until_leading(led, &stop).await? {
+            return Ok(());
         }
         self.metrics.leading(LEADER_LEASE, true);
         let held = super::restored::pause_if_restored(&self.client, &self.namespace);

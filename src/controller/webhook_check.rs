@@ -3,6 +3,7 @@
 //! `ichor_core::cluster::webhook_check` decides what counts as an outage.
 
 use crate::runtime::clock;
+use crate::runtime::elector::wait_until_leading;
 use ichor_core::cluster::webhook_check::{Checks, Outage, Reach, probe};
 use ichor_core::overview::LEADER_LEASE;
 use ichor_crds::TalosMachine;
@@ -47,13 +48,12 @@ impl WebhookCheck {
     /// Waits until this process is the leader, then checks the webhook until `stop`.
     pub(super) async fn run(
         self,
-        mut is_leader: watch::Receiver<bool>,
+        is_leader: watch::Receiver<bool>,
         stop: CancellationToken,
     ) -> anyhow::Result<()> {
         let machine: TalosMachine = serde_json::from_value(probe())?;
-        tokio::select! {
-            () = stop.cancelled() => return Ok(()),
-            elected = is_leader.wait_for(|leading| *leading) => { elected?; }
+        if !wait_until_leading(is_leader, &stop).await? {
+            return Ok(());
         }
         stop.run_until_cancelled(Box::pin(self.keep_checking(&machine)))
             .await;

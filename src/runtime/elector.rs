@@ -270,10 +270,42 @@ impl Holder {
     }
 }
 
+/// Waits until this process leads. Returns `false` if it has to stop first.
+///
+/// # Errors
+/// If the election has ended although the process goes on.
+pub async fn wait_until_leading(
+    mut leading: watch::Receiver<bool>,
+    stop: &CancellationToken,
+) -> anyhow::Result<bool> {
+    tokio::select! {
+        // The election ends soon after `stop`, which must not count as a failure.
+        biased;
+        () = stop.cancelled() => Ok(false),
+        elected = leading.wait_for(|leading| *leading) => {
+            elected?;
+            Ok(true)
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::runtime::test_api_server::TestApiServer;
+
+    #[tokio::test]
+    async fn the_end_of_the_election_fails_only_a_standby_that_does_not_stop() {
+        let (_, ended) = watch::channel(false);
+        let stop = CancellationToken::new();
+        assert!(wait_until_leading(ended.clone(), &stop).await.is_err());
+        stop.cancel();
+        // A `select!` without an order would pick one of its two branches at random.
+        for _ in 0..32 {
+            let leads = wait_until_leading(ended.clone(), &stop).await;
+            assert!(!leads.expect("an orderly end"));
+        }
+    }
 
     #[tokio::test(start_paused = true)]
     async fn a_leader_ends_when_etcd_is_restored_under_it() {
