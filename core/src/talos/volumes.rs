@@ -82,7 +82,7 @@ impl Volumes {
                 .iter()
                 .find_map(|(_, prefix)| status.id.strip_prefix(prefix))?;
             let problem = match status.phase {
-                "ready" if is_gone(status.disk, devices) => Problem::DiskGone,
+                "ready" if is_disk_gone(status.disk, devices) => Problem::DiskGone,
                 "ready" => return None,
                 "failed" => Problem::Failed(status.failure),
                 "missing" => Problem::Missing,
@@ -99,7 +99,7 @@ impl Volumes {
 
 /// Whether `disk` is missing from the block `devices`. A link such as `/dev/mapper/data` never
 /// counts as gone, because the list has no links.
-fn is_gone(disk: &str, devices: &[String]) -> bool {
+pub fn is_disk_gone(disk: &str, devices: &[String]) -> bool {
     disk.strip_prefix("/dev/")
         .is_some_and(|name| !name.contains('/') && !devices.iter().any(|device| device == name))
 }

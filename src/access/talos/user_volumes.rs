@@ -12,9 +12,9 @@ use ichor_core::common::text::remote;
 use ichor_core::machines::is_same;
 use ichor_core::machines::storages::Volume;
 use ichor_core::talos::calls::Cause;
-use ichor_core::talos::volumes::{VolumeStatus, Volumes};
+use ichor_core::talos::volumes::{VolumeStatus, Volumes, is_disk_gone};
 use ichor_crds::TalosMachine;
-use ichor_talos::Connection;
+use ichor_talos::{Connection, TalosError};
 use std::collections::HashMap;
 
 /// The prefix that Talos adds to the name of a user volume.
@@ -24,22 +24,14 @@ impl Machine {
     /// Checks the volumes that the machine's configuration declares, and returns those that do not
     /// work. Returns [`Volumes::Unreadable`] if a read from Talos fails.
     pub async fn declared_volumes(&self) -> Volumes {
-        let connection = &self.connection;
-        let Ok((volumes, discovered)) =
-            tokio::try_join!(connection.volumes(), connection.discovered_volumes())
-        else {
+        let Ok((volumes, devices)) = volumes_and_devices(&self.connection).await else {
             return Volumes::Unreadable;
         };
-        let devices: Vec<String> = discovered.into_iter().map(|found| found.device).collect();
         let statuses = volumes.iter().map(|volume| VolumeStatus {
             id: &volume.name,
             phase: volume.phase,
             failure: volume.failure,
-            disk: if volume.parent.is_empty() {
-                &volume.location
-            } else {
-                &volume.parent
-            },
+            disk: disk_of(volume),
         });
         Volumes::of(statuses, &devices)
     }
@@ -74,7 +66,7 @@ impl Machines {
         machine: &TalosMachine,
     ) -> Result<Vec<Volume>, ReadError> {
         let connection = self.connect_read_only(cluster, machine).await?;
-        let volumes = connection.volumes().await?;
+        let (volumes, devices) = volumes_and_devices(&connection).await?;
         let has_unexplained_failure = volumes
             .iter()
             .any(|volume| volume.phase == "failed" && volume.failure.is_none());
@@ -89,11 +81,31 @@ impl Machines {
             Some(Volume {
                 name: volume.name.strip_prefix(USER_VOLUME_PREFIX)?.to_owned(),
                 phase: volume.phase,
+                is_disk_gone: is_disk_gone(disk_of(&volume), &devices),
                 failure: volume.failure.map(str::to_owned).or_else(sanitized_error),
                 location: volume.location,
                 size: volume.size,
             })
         });
         Ok(volumes.collect())
+    }
+}
+
+/// Reads all volumes of a machine, and the names of the block devices that exist now.
+async fn volumes_and_devices(
+    connection: &Connection,
+) -> Result<(Vec<ichor_talos::Volume>, Vec<String>), TalosError> {
+    let (volumes, discovered) =
+        tokio::try_join!(connection.volumes(), connection.discovered_volumes())?;
+    let devices = discovered.into_iter().map(|found| found.device).collect();
+    Ok((volumes, devices))
+}
+
+/// Returns the disk of a volume that is a partition, and otherwise the volume's own device.
+fn disk_of(volume: &ichor_talos::Volume) -> &str {
+    if volume.parent.is_empty() {
+        &volume.location
+    } else {
+        &volume.parent
     }
 }

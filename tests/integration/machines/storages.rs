@@ -68,6 +68,14 @@ async fn volumes_are_shown_as_machines_report_them() -> Result<()> {
     let volume = &status.machines[0].volumes[0];
     ensure_eq!(volume.phase, VolumePhase::Provisioned);
     ensure!(volume.message.is_some(), "{volume:?}");
+
+    worker.power_on();
+    status_with(READY).await?;
+    worker.detach_disk("vdb");
+    let status = status_with(FAILED).await?;
+    let volume = &status.machines[0].volumes[0];
+    let message = volume.message.as_deref().unwrap_or_default();
+    ensure!(message.contains("is gone"), "{volume:?}");
     Ok(())
 }
 

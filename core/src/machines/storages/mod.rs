@@ -40,6 +40,8 @@ pub struct Volume {
     pub location: String,
     /// Size in bytes; 0 if unknown.
     pub size: u64,
+    /// Whether its disk has vanished since the boot. Talos still reports such a volume as ready.
+    pub is_disk_gone: bool,
 }
 
 /// A machine, and what was read from it.
@@ -219,6 +221,10 @@ fn current(wanted: &UserVolume, all: &[Volume], machine: &TalosMachine) -> Machi
         };
     };
     let (phase, message) = match volume.phase {
+        "ready" if volume.is_disk_gone => {
+            let text = "the disk of the volume is gone. Reconnect or replace the disk, and reboot the machine";
+            (VolumePhase::Failed, Some(text.to_owned()))
+        }
         "ready" => (VolumePhase::Provisioned, wrong_size(wanted, volume.size)),
         "failed" => {
             let address = machine.dial_endpoint().unwrap_or_default();
@@ -306,7 +312,7 @@ fn conclude(seen: &[Seen], machines: &[MachineVolumes]) -> (bool, &'static str, 
         (
             named(machines, |it| it.phase == VolumePhase::Failed),
             FAILED,
-            "Talos reports errors",
+            "volumes have failed",
         ),
         (
             unread.collect(),

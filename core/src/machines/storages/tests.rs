@@ -45,6 +45,7 @@ fn volume(phase: &'static str) -> Vec<Volume> {
         failure: (phase == "failed").then(|| "no disk matches".to_owned()),
         location: "/dev/sdb1".to_owned(),
         size: 10 << 30,
+        is_disk_gone: false,
     };
     vec![data]
 }
@@ -86,8 +87,11 @@ fn a_storage_shows_approved_machines_that_run() {
 #[test]
 fn a_volume_has_the_phase_that_talos_reports() {
     use VolumePhase::{Failed, Provisioned, Waiting};
+    let mut unplugged = volume("ready");
+    unplugged[0].is_disk_gone = true;
     for (volumes, phase, device, message, reason) in [
         (volume("ready"), Provisioned, true, "", READY),
+        (unplugged, Failed, true, "is gone", FAILED),
         (
             volume("failed"),
             Failed,
