@@ -214,6 +214,6 @@ pub enum VolumePhase {
     Waiting,
     /// The volume is mounted.
     Provisioned,
-    /// Talos reports an error, for example because no disk matches.
+    /// Talos reports an error, for example because no disk matches, or the disk is gone.
     Failed,
 }
