@@ -9,12 +9,12 @@ use crate::machines::{
     reboot_since,
 };
 use crate::operations::acting::{
-    actor, boot_id_before_reboot, expects_return, joins_as_replacement, last_power_off,
+    actor, entry_with_call, expects_return, joins_as_replacement, last_power_off,
 };
 use crate::operations::awaits_endpoint;
 use crate::operations::beside::operation_on;
 use crate::operations::reboot_policy::{self, RebootProgress};
-use crate::talos::calls::{Cause, ReadFailure};
+use crate::talos::calls::{Cause, Method, ReadFailure};
 use ichor_crds::TalosMachine;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
@@ -50,13 +50,17 @@ pub fn facts(process: &impl Process, machine: &TalosMachine) -> Facts {
         ..Ages::default()
     };
     let power_off = last_power_off(machine, operations().map(|operation| &**operation));
+    let called = actor
+        .as_ref()
+        .and_then(|actor| entry_with_call(machine, actor, operations()));
     let requests = Requests {
         is_awaited: actor
             .iter()
             .any(|actor| expects_return(actor, operations())),
-        rebooted_on: actor
-            .as_ref()
-            .and_then(|actor| boot_id_before_reboot(machine, actor, operations())),
+        was_called: called.is_some(),
+        rebooted_on: called
+            .filter(|entry| entry.recorded_request.as_deref() == Some(Method::Reboot.name()))
+            .and_then(|entry| entry.boot_id.clone()),
         actor,
         was_powered_off: power_off.is_some(),
         power_off_began_at: power_off.and_then(|entry| Some(entry.started_at.as_ref()?.0)),

@@ -58,28 +58,23 @@ pub fn actor<'a>(
     Some(Actor::Operation(first.name_any()))
 }
 
-/// Returns the boot ID that the machine had when `actor` recorded its reboot, or `None` if no
-/// reboot is recorded.
-pub fn boot_id_before_reboot<'a>(
+/// Returns the entry of a machine in the status of `actor`, if `actor` has recorded a call to that
+/// machine.
+pub fn entry_with_call<'a>(
     machine: &TalosMachine,
     actor: &Actor,
     operations: impl IntoIterator<Item = &'a Parsed<TalosOperation>>,
-) -> Option<String> {
+) -> Option<&'a MachineOperationStatus> {
     let Actor::Operation(name) = actor else {
         return None;
     };
     let operation = operations
         .into_iter()
         .find(|operation| operation.name_any() == *name)?;
-    let entry = operation
+    operation
         .entries()
         .iter()
-        .find(|entry| entry.name == machine.name_any())?;
-    if entry.recorded_request.as_deref() == Some("Reboot") {
-        entry.boot_id.clone()
-    } else {
-        None
-    }
+        .find(|entry| entry.name == machine.name_any() && entry.recorded_request.is_some())
 }
 
 /// Whether `actor` still expects its machine to return. Until the operation has failed, a machine

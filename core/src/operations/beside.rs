@@ -11,17 +11,13 @@ use super::conflicts::is_over;
 use super::kinds::Request;
 use super::preflight::is_held;
 use super::status::has_blocked_drain;
+use super::steps::verdict::awaits_verdict;
 use super::steps::{Task, Wait};
-use crate::common::time::elapsed;
-use crate::last_change::ChangeState;
-use crate::last_change::trial_record;
 use crate::machines::Stored;
 use crate::talos::calls::Method;
-use crate::talos::membership::health;
 use crate::{MachineExt as _, OperationExt as _};
 use ichor_crds::conditions::machine::CLUSTER_TRANSITIONING;
 use ichor_crds::{MachineOperationPhase, MachineOperationStatus, TalosMachine, TalosOperation};
-use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
 
 /// Returns the name of the operation that has one of these control planes in progress.
@@ -103,36 +99,4 @@ pub fn awaited_change<'a>(
         CLUSTER_TRANSITIONING,
         format!("control plane {name} must first stay healthy with its last change"),
     ))
-}
-
-/// Whether the last change of a machine may still turn out to have failed.
-///
-/// If the machine was already unhealthy before the change, the change never gets a verdict. The
-/// wait then ends after three settle times, the duration of a trial.
-fn awaits_verdict(machine: &TalosMachine, task: &Task) -> bool {
-    let Some(status) = &machine.status else {
-        return false;
-    };
-    let state = ChangeState::of(machine);
-    let trial_duration = 3 * task.limits.settle;
-    let is_within = |limit, since: Timestamp| elapsed(since, task.now) < limit;
-    match state {
-        ChangeState::Failed(_) | ChangeState::Released(_) => false,
-        ChangeState::Trying => true,
-        _ if let Some(trial) = trial_record(machine) => {
-            let gets_verdict = trial.was_ready == Some(true) && state != ChangeState::Settled;
-            let limit = if gets_verdict {
-                task.limits.overdue
-            } else {
-                trial_duration
-            };
-            let times = trial.started_at.iter().chain(&status.applied_at);
-            let changed_at = times.map(|time| time.0).max();
-            changed_at.is_some_and(|since| is_within(limit, since))
-        }
-        // Without a trial, the machine has booted into a staged change.
-        ChangeState::Settling => health(machine)
-            .is_some_and(|healthy| is_within(trial_duration, healthy.last_transition_time.0)),
-        ChangeState::Settled | ChangeState::Staged | ChangeState::Unanswered => false,
-    }
 }

@@ -45,7 +45,7 @@ pub(super) fn is_blamed(last: &LastChange, seen: &Observation<'_>) -> bool {
         .recorded_at
         .is_none_or(|recorded_at| seen.unhealthy_since >= recorded_at);
     let has_stopped = match response {
-        None => trial.is_some() || last.was_staged(),
+        None => (trial.is_some() && !seen.is_stopped_on_request) || last.was_staged(),
         Some(response) => last.was_staged() && !response.is_up,
     };
     was_ready || is_new_fault || has_stopped || last.has_verdict()

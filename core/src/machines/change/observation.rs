@@ -10,7 +10,7 @@ use crate::MachineExt as _;
 use crate::common::time::elapsed;
 use crate::config::configuration::{Rendered, Update};
 use crate::last_change::{Failure, Stamp};
-use crate::machines::{Comparison, Facts};
+use crate::machines::{Comparison, Facts, power};
 use crate::talos::membership::{health, is_powered_off};
 use ichor_machineconfig::Effect;
 use k8s_openapi::jiff::Timestamp;
@@ -27,6 +27,8 @@ pub(super) struct Observation<'a> {
     pub(super) unhealthy_since: Timestamp,
     /// Which request expects the machine to be away.
     pub(super) awaited: Awaited,
+    /// Whether a call of an operation would explain that the machine does not respond.
+    pub(super) is_stopped_on_request: bool,
     /// When the power-off began that has ended the machine's last boot.
     pub(super) power_off_began_at: Option<Timestamp>,
 
@@ -103,6 +105,8 @@ impl<'a> Observation<'a> {
             healthy_since: health_since(facts, "True"),
             unhealthy_since: health_since(facts, "False"),
             awaited,
+            is_stopped_on_request: power::is_off(facts)
+                || (facts.requests.is_awaited && facts.requests.was_called),
             power_off_began_at: facts.requests.power_off_began_at,
             compared,
             needs_reboot: upkeep.is_some_and(|upkeep| upkeep.effect() == Effect::Reboot),

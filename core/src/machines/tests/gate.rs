@@ -108,6 +108,7 @@ fn the_hold_returns_with_the_patch() {
 fn a_request_delays_no_verdict_on_a_trial() {
     let mut facts = silent(changed(SYSCTL), None);
     facts.requests.is_awaited = true;
+    facts.requests.was_called = true;
     assert!(is_held(&judged(facts), "", SYSCTL));
 }
 
@@ -167,6 +168,28 @@ fn an_older_fault_does_not_count_against_a_change() {
         "",
         SYSCTL
     ));
+}
+
+#[test]
+fn an_operation_that_stops_a_sick_machine_does_not_fail_its_change() {
+    let mut facts = sick(judged(sick(joined("worker"), "", "")), "", SYSCTL);
+    facts.now += SETTINGS.overdue;
+    let mut status = sent(&facts).report.status;
+    status.trial = Some(Box::default());
+    facts.machine.status = Some(status);
+    for (what, is_awaited, was_called, was_powered_off, want) in [
+        ("no request", false, false, false, true),
+        ("before the call", true, false, false, true),
+        ("after the call", true, true, false, false),
+        ("the request has failed", false, true, false, true),
+        ("powered off", false, false, true, false),
+    ] {
+        let mut facts = silent(facts.machine.clone(), None);
+        facts.requests.is_awaited = is_awaited;
+        facts.requests.was_called = was_called;
+        facts.requests.was_powered_off = was_powered_off;
+        assert_eq!(is_held(&judged(facts), "", SYSCTL), want, "{what}");
+    }
 }
 
 #[test]

@@ -30,6 +30,7 @@ pub mod storage;
 mod task;
 #[cfg(test)]
 pub(crate) mod tests;
+pub(super) mod verdict;
 pub mod volumes;
 pub mod window;
 

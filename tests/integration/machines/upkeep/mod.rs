@@ -17,6 +17,7 @@ mod rendered;
 mod replace;
 mod requeues;
 mod secret;
+mod trial;
 mod unchanged;
 mod undone;
 mod unusable;

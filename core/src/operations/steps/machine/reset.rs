@@ -2,7 +2,7 @@
 
 use super::leave_etcd::remove_member;
 use super::members::{has_rejoined, member_to_remove};
-use super::stop::{require_stage, required_boot_id};
+use super::stop::{require_stage, require_verdict, required_boot_id};
 use super::wipe::{VolumeRecheck, Whereabouts, leaves_in_reset, locate_machine};
 use crate::cluster::etcd::Etcd;
 use crate::operations::steps::action::Decision;
@@ -160,6 +160,7 @@ fn already_wiped<F>(task: &Task, etcd: &Etcd) -> Decision<F> {
 /// Otherwise, its member is first removed through another control plane.
 fn wipe<F>(task: &Task, machine: Configured<F>) -> Decision<F> {
     require_stage(&machine.report)?;
+    require_verdict(task)?;
     let mut graceful = false;
     if let Some(etcd) = &machine.etcd
         && has_rejoined(etcd, &task.terms)?

@@ -9,27 +9,41 @@ use crate::last_change::is_trying;
 use crate::operations::steps::error::StepError;
 use crate::operations::steps::reader::Report;
 use crate::operations::steps::task::Task;
+use crate::operations::steps::verdict::would_fail_trial;
 use ichor_crds::MachineRole;
-use ichor_crds::conditions::machine::TRYING_NETWORK;
+use ichor_crds::conditions::machine::{CHANGE_PENDING, TRYING_NETWORK};
 use ichor_crds::conditions::reclaim::NOT_READY;
 
-/// Returns an error unless the machine may stop now, judged by its stage, a change in try mode, and
-/// the quorum of etcd. `etcd` is `None` for a worker.
+/// Returns an error unless the machine may stop now, judged by its stage, its last change, and the
+/// quorum of etcd. `etcd` is `None` for a worker.
 pub(super) fn require_stoppable(
     task: &Task,
     report: &Report,
     etcd: Option<&Etcd>,
 ) -> Result<(), StepError> {
     require_stage(report)?;
-    // A reboot discards a change that is in try mode, even if the change works. So a rollout waits.
-    // An operation on a single machine goes ahead, because the user may want that effect.
-    if task.terms.is_rollout && is_trying(&task.machine) {
+    require_verdict(task)?;
+    etcd.map_or(Ok(()), |etcd| require_quorum(task, etcd))
+}
+
+/// Waits while stopping the machine would make its last change fail, even if that change works
+/// [trial-before-stop].
+pub(super) fn require_verdict(task: &Task) -> Result<(), StepError> {
+    // The user may reboot a single machine in order to discard a change that is in try mode.
+    let may_discard_try = task.reboots() && !task.terms.is_rollout;
+    if is_trying(&task.machine) && !may_discard_try {
         return Err(StepError::wait(
             TRYING_NETWORK,
             "the machine has a change in try mode",
         ));
     }
-    etcd.map_or(Ok(()), |etcd| require_quorum(task, etcd))
+    if would_fail_trial(task) {
+        return Err(StepError::wait(
+            CHANGE_PENDING,
+            "the machine must first stay healthy with its last change",
+        ));
+    }
+    Ok(())
 }
 
 /// Waits unless the machine is at the stage `running` or `booting`. At other stages, Talos drops

@@ -8,6 +8,7 @@ use crate::operations::tests::{LIMITS, at};
 use crate::talos::calls::{Cause, ReadFailure, Stage};
 use ichor_crds::VolumeCheck;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use serde_json::{Value, json};
 use std::time::Duration;
 
 const SOON: Duration = Duration::from_secs(10);
@@ -379,4 +380,57 @@ fn a_boot_that_is_not_healthy_may_take_pods_and_its_failure_says_why() {
         why.starts_with("fails") && why.ends_with("ext-agent waits"),
         "{why}"
     );
+}
+
+/// [trial-before-stop]
+#[test]
+fn a_machine_stops_only_after_the_verdict_on_its_change() {
+    let on_trial = |trial: Value| {
+        let change = json!({"parts": [], "recordedAt": at(90)});
+        json!({"appliedAt": at(90), "trial": trial, "unprovenChange": change})
+    };
+    let with = |field: &str, value: Value| {
+        let mut status = on_trial(json!({"wasReady": true}));
+        status[field] = value;
+        status
+    };
+    let healthy = on_trial(json!({"wasReady": true}));
+    let unanswered = with("unprovenChange", json!({"parts": [], "replaces": "1"}));
+    let tried = with("networkTry", json!({"recordedAt": at(90)}));
+    let failed = with("unprovenChange", json!({"parts": [], "undone": true}));
+    let reverted = with("unprovenChange", Value::Null);
+    let passed = with("trial", Value::Null);
+    let sick = on_trial(json!({}));
+    let without_quorum = on_trial(json!({"wasReady": true, "repairs": true}));
+    let (soon, late) = (Duration::ZERO, LIMITS.overdue);
+    // The last column: whether a reboot, a rolling reboot, a power-off and a reset wait.
+    for (what, status, later, want) in [
+        ("on trial", &healthy, soon, [true; 4]),
+        ("unanswered", &unanswered, soon, [true; 4]),
+        ("in try mode", &tried, soon, [false, true, true, true]),
+        ("overdue", &healthy, late, [false; 4]),
+        ("failed", &failed, soon, [false; 4]),
+        ("reverted", &reverted, soon, [false; 4]),
+        ("passed", &passed, soon, [false; 4]),
+        ("sick before", &sick, soon, [false; 4]),
+        ("without a quorum", &without_quorum, soon, [false; 4]),
+    ] {
+        let waits = |(step, is_rollout): (Step, bool)| {
+            let mut task = task(step);
+            task.machine.status = serde_json::from_value(status.clone()).expect("a status");
+            task.terms.is_rollout = is_rollout;
+            task.now += later;
+            let found = outcome(&made(&task, &Fake::new()));
+            let is_waiting = found.contains("its last change") || found.contains("try mode");
+            assert!(is_waiting || found.starts_with("requests"), "{found}");
+            is_waiting
+        };
+        let requests = [
+            (Step::Reboot, false),
+            (Step::Reboot, true),
+            (Step::PowerOff, false),
+            (Step::Reset, false),
+        ];
+        assert_eq!(requests.map(waits), want, "{what}");
+    }
 }
