@@ -9,7 +9,7 @@ use crate::machines::{
     reboot_since,
 };
 use crate::operations::acting::{
-    actor, entry_with_call, expects_return, joins_as_replacement, last_power_off,
+    actor, entry_with_stop, expects_return, joins_as_replacement, last_power_off,
 };
 use crate::operations::awaits_endpoint;
 use crate::operations::beside::operation_on;
@@ -50,15 +50,15 @@ pub fn facts(process: &impl Process, machine: &TalosMachine) -> Facts {
         ..Ages::default()
     };
     let power_off = last_power_off(machine, operations().map(|operation| &**operation));
-    let called = actor
+    let stop = actor
         .as_ref()
-        .and_then(|actor| entry_with_call(machine, actor, operations()));
+        .and_then(|actor| entry_with_stop(machine, actor, operations()));
     let requests = Requests {
         is_awaited: actor
             .iter()
             .any(|actor| expects_return(actor, operations())),
-        was_called: called.is_some(),
-        rebooted_on: called
+        was_told_to_stop: stop.is_some(),
+        rebooted_on: stop
             .filter(|entry| entry.recorded_request.as_deref() == Some(Method::Reboot.name()))
             .and_then(|entry| entry.boot_id.clone()),
         actor,

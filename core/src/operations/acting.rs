@@ -6,6 +6,7 @@ use super::kinds::{Kind, NodeAction, Request};
 use super::reboot_policy::is_policy_reboot;
 use crate::machines::Actor;
 use crate::reclaim::CompetingReclaim;
+use crate::talos::calls::Method;
 use crate::{MachineExt as _, OperationExt as _, Parsed};
 use ichor_crds::{
     MachineOperationPhase, MachineOperationStatus, MachineReclaim, TalosMachine, TalosOperation,
@@ -58,9 +59,9 @@ pub fn actor<'a>(
     Some(Actor::Operation(first.name_any()))
 }
 
-/// Returns the entry of a machine in the status of `actor`, if `actor` has recorded a call to that
-/// machine.
-pub fn entry_with_call<'a>(
+/// Returns the entry of a machine in the status of `actor`, if `actor` has recorded a call that stops
+/// this machine.
+pub fn entry_with_stop<'a>(
     machine: &TalosMachine,
     actor: &Actor,
     operations: impl IntoIterator<Item = &'a Parsed<TalosOperation>>,
@@ -71,10 +72,20 @@ pub fn entry_with_call<'a>(
     let operation = operations
         .into_iter()
         .find(|operation| operation.name_any() == *name)?;
-    operation
+    let entry = operation
         .entries()
         .iter()
-        .find(|entry| entry.name == machine.name_any() && entry.recorded_request.is_some())
+        .find(|entry| entry.name == machine.name_any())?;
+    let stops = [
+        Method::Reboot,
+        Method::Upgrade,
+        Method::Shutdown,
+        Method::Reset,
+    ]
+    .map(Method::name);
+    stops
+        .contains(&entry.recorded_request.as_deref()?)
+        .then_some(entry)
 }
 
 /// Whether `actor` still expects its machine to return. Until the operation has failed, a machine

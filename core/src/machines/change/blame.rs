@@ -3,7 +3,7 @@
 
 use super::contact::{Arrival, Contact};
 use super::observation::Observation;
-use crate::last_change::{ChangeState, Failure, LastChange};
+use crate::last_change::{ChangeState, Failure, LastChange, Unproven};
 use crate::machines::Trial;
 use std::time::Duration;
 
@@ -40,15 +40,26 @@ pub(super) fn is_blamed(last: &LastChange, seen: &Observation<'_>) -> bool {
     if trial.is_some_and(|trial| trial.repairs == Some(true)) {
         return false;
     }
+    // A power-off explains the silence. But a control plane with a staged change may have been
+    // powered on again, and have failed to boot that change.
+    if seen.is_left_off && last.state() != ChangeState::Staged {
+        return last.has_verdict() || fell_sick_before_power_off(change, seen);
+    }
     let was_ready = trial.is_some_and(|trial| trial.was_ready == Some(true));
     let is_new_fault = change
         .recorded_at
         .is_none_or(|recorded_at| seen.unhealthy_since >= recorded_at);
     let has_stopped = match response {
-        None => (trial.is_some() && !seen.is_stopped_on_request) || last.was_staged(),
+        None => (trial.is_some() && !seen.is_stopping) || last.was_staged(),
         Some(response) => last.was_staged() && !response.is_up,
     };
     was_ready || is_new_fault || has_stopped || last.has_verdict()
+}
+
+/// Whether the machine fell sick with its change, and had not recovered when Ichor powered it off.
+pub(super) fn fell_sick_before_power_off(change: &Unproven, seen: &Observation<'_>) -> bool {
+    let times = change.recorded_at.zip(seen.power_off_began_at);
+    times.is_some_and(|(changed, off)| (changed..off).contains(&seen.unhealthy_since))
 }
 
 /// Whether a change of Ichor keeps the machine from working. Such a machine gets every edit,

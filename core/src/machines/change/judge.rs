@@ -10,7 +10,9 @@
 //! - A *request* is a TalosOperation or a MachineReclaim that acts on the machine.
 //! - The *objects* are the Kubernetes objects from which the configuration is rendered.
 
-use super::blame::{has_staged_edit, has_stayed_healthy, is_blamed, is_down};
+use super::blame::{
+    fell_sick_before_power_off, has_staged_edit, has_stayed_healthy, is_blamed, is_down,
+};
 use super::contact::{Arrival, Contact};
 use super::observation::{Awaited, Compared, Observation};
 use super::text::describe_failure;
@@ -295,12 +297,10 @@ fn find_failure(
     }
 }
 
-/// Whether the machine fell sick with its change, and had not recovered when Ichor powered it off.
-/// The verdict cannot wait for the settle time, because no later reading would give one.
+/// Whether Ichor has powered off a worker that had fallen sick with its change. The verdict cannot
+/// wait for the settle time, because no later reading would give one.
 fn is_powered_off_sick(change: &Unproven, seen: &Observation<'_>) -> bool {
-    let times = change.recorded_at.zip(seen.power_off_began_at);
-    seen.contact == Contact::PoweredOff
-        && times.is_some_and(|(changed, off)| (changed..off).contains(&seen.unhealthy_since))
+    seen.contact == Contact::PoweredOff && fell_sick_before_power_off(change, seen)
 }
 
 /// Whether a request still gives the machine time to come back.

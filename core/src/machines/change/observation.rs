@@ -10,7 +10,7 @@ use crate::MachineExt as _;
 use crate::common::time::elapsed;
 use crate::config::configuration::{Rendered, Update};
 use crate::last_change::{Failure, Stamp};
-use crate::machines::{Comparison, Facts, power};
+use crate::machines::{Comparison, Facts};
 use crate::talos::membership::{health, is_powered_off};
 use ichor_machineconfig::Effect;
 use k8s_openapi::jiff::Timestamp;
@@ -18,6 +18,7 @@ use std::time::Duration;
 
 /// One reading of a machine and of its objects.
 #[derive(Debug)]
+#[allow(clippy::struct_excessive_bools, reason = "they are independent")]
 pub(super) struct Observation<'a> {
     pub(super) stamp: Stamp,
     pub(super) contact: Contact<'a>,
@@ -27,8 +28,10 @@ pub(super) struct Observation<'a> {
     pub(super) unhealthy_since: Timestamp,
     /// Which request expects the machine to be away.
     pub(super) awaited: Awaited,
-    /// Whether a call of an operation would explain that the machine does not respond.
-    pub(super) is_stopped_on_request: bool,
+    /// Whether an operation has told the machine to reboot, power off or reset, and waits for it.
+    pub(super) is_stopping: bool,
+    /// Whether the machine has not responded since Ichor has powered it off.
+    pub(super) is_left_off: bool,
     /// When the power-off began that has ended the machine's last boot.
     pub(super) power_off_began_at: Option<Timestamp>,
 
@@ -99,14 +102,17 @@ impl<'a> Observation<'a> {
         } else {
             Awaited::ByRequest
         };
+        let contact = Contact::of(facts);
+        let is_left_off = contact == Contact::PoweredOff
+            || (contact == Contact::Silent && facts.requests.was_powered_off);
         Self {
             stamp: facts.stamp(),
-            contact: Contact::of(facts),
+            contact,
             healthy_since: health_since(facts, "True"),
             unhealthy_since: health_since(facts, "False"),
             awaited,
-            is_stopped_on_request: power::is_off(facts)
-                || (facts.requests.is_awaited && facts.requests.was_called),
+            is_stopping: facts.requests.is_awaited && facts.requests.was_told_to_stop,
+            is_left_off,
             power_off_began_at: facts.requests.power_off_began_at,
             compared,
             needs_reboot: upkeep.is_some_and(|upkeep| upkeep.effect() == Effect::Reboot),

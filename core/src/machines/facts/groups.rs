@@ -90,8 +90,8 @@ pub struct Requests {
     pub actor: Option<Actor>,
     /// Whether there is an `actor`, and it has not failed.
     pub is_awaited: bool,
-    /// Whether the `actor` has recorded a call to the machine, such as a reboot or a reset.
-    pub was_called: bool,
+    /// Whether the `actor` has recorded a call that stops the machine, such as a reboot or a reset.
+    pub was_told_to_stop: bool,
     /// If the `actor` is a reboot, the ID of the boot on which it sent the reboot. Once the boot ID
     /// differs, the request only waits for the machine to become healthy.
     pub rebooted_on: Option<String>,

@@ -222,7 +222,7 @@ fn current(wanted: &UserVolume, all: &[Volume], machine: &TalosMachine) -> Machi
     };
     let (phase, message) = match volume.phase {
         "ready" if volume.is_disk_gone => {
-            let text = "the disk of the volume is gone. Reconnect or replace the disk, and reboot the machine";
+            let text = "the disk of the volume is gone. Reconnect or replace the disk, and reboot the machine. If another disk matches the diskSelector at that boot, Talos creates an empty volume there";
             (VolumePhase::Failed, Some(text.to_owned()))
         }
         "ready" => (VolumePhase::Provisioned, wrong_size(wanted, volume.size)),

@@ -108,7 +108,7 @@ fn the_hold_returns_with_the_patch() {
 fn a_request_delays_no_verdict_on_a_trial() {
     let mut facts = silent(changed(SYSCTL), None);
     facts.requests.is_awaited = true;
-    facts.requests.was_called = true;
+    facts.requests.was_told_to_stop = true;
     assert!(is_held(&judged(facts), "", SYSCTL));
 }
 
@@ -177,18 +177,24 @@ fn an_operation_that_stops_a_sick_machine_does_not_fail_its_change() {
     let mut status = sent(&facts).report.status;
     status.trial = Some(Box::default());
     facts.machine.status = Some(status);
-    for (what, is_awaited, was_called, was_powered_off, want) in [
+    for (what, is_awaited, was_told_to_stop, was_powered_off, want) in [
         ("no request", false, false, false, true),
         ("before the call", true, false, false, true),
         ("after the call", true, true, false, false),
         ("the request has failed", false, true, false, true),
         ("powered off", false, false, true, false),
     ] {
-        let mut facts = silent(facts.machine.clone(), None);
-        facts.requests.is_awaited = is_awaited;
-        facts.requests.was_called = was_called;
-        facts.requests.was_powered_off = was_powered_off;
-        assert_eq!(is_held(&judged(facts), "", SYSCTL), want, "{what}");
+        let read = |machine: TalosMachine| {
+            let mut reading = silent(machine, None);
+            reading.now = facts.now;
+            reading.requests.is_awaited = is_awaited;
+            reading.requests.was_told_to_stop = was_told_to_stop;
+            reading.requests.was_powered_off = was_powered_off;
+            judged(reading)
+        };
+        // The second reading starts from what the first one has stored.
+        let machine = read(read(facts.machine.clone()));
+        assert_eq!(is_held(&machine, "", SYSCTL), want, "{what}");
     }
 }
 

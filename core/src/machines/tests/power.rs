@@ -2,7 +2,7 @@
 
 use super::gate::{judged, lost, silent};
 use super::simulation::completed_power_off;
-use super::undone::changed;
+use super::undone::{changed, sent};
 use super::upkeep::{ENV, SYSCTL, joined, member, objects};
 use super::*;
 use crate::last_change::{ChangeState, Failure};
@@ -45,6 +45,31 @@ fn the_silence_after_a_power_off_is_no_verdict() {
         joined("controlplane"),
         true
     ))));
+}
+
+#[test]
+fn a_power_off_right_after_the_boot_into_a_change_is_no_verdict() {
+    for role in ["worker", "controlplane"] {
+        let mut facts = member(joined(role), "", ENV);
+        facts.machine.status = Some(sent(&facts).report.status);
+        let mut booted = member(facts.machine, ENV, ENV);
+        running(&mut booted).boot_id = Some("another".to_owned());
+        booted.now += SignedDuration::from_secs(60);
+        booted.requests.is_awaited = true;
+        let began_at = booted.now;
+        let mut machine = judged(booted);
+        // The operation waits for the silence, and then completes.
+        for (seconds, is_complete) in [(10, false), (100, true), (3600, true)] {
+            let mut facts = silent(machine, None);
+            facts.trial = Trial::Passed;
+            facts.now = began_at + SignedDuration::from_secs(seconds);
+            facts.requests.is_awaited = !is_complete;
+            facts.requests.was_powered_off = is_complete;
+            facts.requests.power_off_began_at = is_complete.then_some(began_at);
+            machine = judged(facts);
+            assert_eq!(ChangeState::of(&machine), ChangeState::Settling, "{role}");
+        }
+    }
 }
 
 #[test]

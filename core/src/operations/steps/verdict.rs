@@ -2,7 +2,7 @@
 
 use super::task::Task;
 use crate::common::time::elapsed;
-use crate::last_change::{ChangeState, trial_record};
+use crate::last_change::{ChangeState, LastChange, trial_record};
 use crate::talos::membership::health;
 use ichor_crds::TalosMachine;
 use k8s_openapi::jiff::Timestamp;
@@ -14,13 +14,28 @@ use k8s_openapi::jiff::Timestamp;
 /// the change, and the task may be its repair.
 pub(super) fn would_fail_trial(task: &Task) -> bool {
     let machine = &task.machine;
-    let was_working = trial_record(machine)
-        .is_some_and(|trial| trial.was_ready == Some(true) && trial.repairs != Some(true));
+    let Some(trial) = trial_record(machine) else {
+        return false;
+    };
+    // The record alone is not enough: without a pod network, a healthy machine is not ready.
+    let has_older_fault = trial.was_ready != Some(true) && was_unhealthy_before_change(machine);
+    let is_repair = has_older_fault || trial.repairs == Some(true);
     let may_run_change = matches!(
         ChangeState::of(machine),
         ChangeState::Settling | ChangeState::Unanswered
     );
-    was_working && may_run_change && awaits_verdict(machine, task)
+    may_run_change && !is_repair && awaits_verdict(machine, task)
+}
+
+fn was_unhealthy_before_change(machine: &TalosMachine) -> bool {
+    let changed_at = LastChange::of(machine)
+        .unproven()
+        .and_then(|change| change.recorded_at);
+    health(machine)
+        .zip(changed_at)
+        .is_some_and(|(healthy, changed_at)| {
+            healthy.status == "False" && healthy.last_transition_time.0 < changed_at
+        })
 }
 
 /// Whether the last change of a machine may still turn out to have failed.

@@ -400,13 +400,21 @@ fn a_machine_stops_only_after_the_verdict_on_its_change() {
     let failed = with("unprovenChange", json!({"parts": [], "undone": true}));
     let reverted = with("unprovenChange", Value::Null);
     let passed = with("trial", Value::Null);
-    let sick = on_trial(json!({}));
+    let not_ready = |healthy: &str, since: i64| {
+        let mut status = on_trial(json!({}));
+        status["conditions"] = json!([{"type": "Healthy", "status": healthy, "reason": "", "message": "", "lastTransitionTime": at(since)}]);
+        status
+    };
+    let sick = not_ready("False", 80);
+    let (without_cni, restarting) = (not_ready("True", 80), not_ready("False", 95));
     let without_quorum = on_trial(json!({"wasReady": true, "repairs": true}));
     let (soon, late) = (Duration::ZERO, LIMITS.overdue);
     // The last column: whether a reboot, a rolling reboot, a power-off and a reset wait.
     for (what, status, later, want) in [
         ("on trial", &healthy, soon, [true; 4]),
         ("unanswered", &unanswered, soon, [true; 4]),
+        ("no pod network", &without_cni, soon, [true; 4]),
+        ("and a restart", &restarting, soon, [true; 4]),
         ("in try mode", &tried, soon, [false, true, true, true]),
         ("overdue", &healthy, late, [false; 4]),
         ("failed", &failed, soon, [false; 4]),
