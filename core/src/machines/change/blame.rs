@@ -40,12 +40,13 @@ pub(super) fn is_blamed(last: &LastChange, seen: &Observation<'_>) -> bool {
     if trial.is_some_and(|trial| trial.repairs == Some(true)) {
         return false;
     }
-    // A power-off explains the silence. But a control plane with a staged change may have been
-    // powered on again, and have failed to boot that change.
-    if seen.is_left_off && last.state() != ChangeState::Staged {
+    let was_ready = trial.is_some_and(|trial| trial.was_ready == Some(true));
+    // A power-off explains the silence, with two exceptions. If it has cut short the trial of a
+    // ready machine, the change may have broken that machine unseen. And a control plane with a
+    // staged change may have been powered on again, and have failed to boot that change.
+    if seen.is_left_off && !was_ready && last.state() != ChangeState::Staged {
         return last.has_verdict() || fell_sick_before_power_off(change, seen);
     }
-    let was_ready = trial.is_some_and(|trial| trial.was_ready == Some(true));
     let is_new_fault = change
         .recorded_at
         .is_none_or(|recorded_at| seen.unhealthy_since >= recorded_at);

@@ -7,6 +7,7 @@ use super::upkeep::{ENV, SYSCTL, joined, member, objects};
 use super::*;
 use crate::last_change::{ChangeState, Failure};
 use crate::operations::acting::last_power_off;
+use ichor_crds::TrialRecord;
 
 /// Returns a machine that has been silent for an hour. Its operation was deleted meanwhile.
 fn after_an_hour(machine: TalosMachine, was_powered_off: bool) -> Facts {
@@ -70,6 +71,21 @@ fn a_power_off_right_after_the_boot_into_a_change_is_no_verdict() {
             assert_eq!(ChangeState::of(&machine), ChangeState::Settling, "{role}");
         }
     }
+}
+
+#[test]
+fn a_power_off_that_overtakes_a_trial_holds_the_change() {
+    let mut machine = changed(SYSCTL);
+    machine.status.get_or_insert_default().trial = Some(Box::new(TrialRecord {
+        was_ready: Some(true),
+        ..TrialRecord::default()
+    }));
+    let mut facts = silent(machine, None);
+    facts.requests.was_powered_off = true;
+    assert_eq!(
+        ChangeState::of(&judged(facts)),
+        ChangeState::Failed(Failure::Lost)
+    );
 }
 
 #[test]
