@@ -4,10 +4,12 @@ use super::conflicts::{awaits_endpoint, holds_configurations, is_over, may_act_o
 use super::entry_flag;
 use super::kinds::{Kind, NodeAction, Request};
 use super::reboot_policy::is_policy_reboot;
+use crate::last_change::trial_record;
 use crate::machines::Actor;
 use crate::reclaim::CompetingReclaim;
 use crate::talos::calls::Method;
-use crate::{MachineExt as _, OperationExt as _, Parsed};
+use crate::{HasConditions as _, MachineExt as _, OperationExt as _, Parsed};
+use ichor_crds::conditions::{WAITING, machine::CHANGE_PENDING};
 use ichor_crds::{
     MachineOperationPhase, MachineOperationStatus, MachineReclaim, TalosMachine, TalosOperation,
 };
@@ -47,6 +49,7 @@ pub fn actor<'a>(
     let cluster = machine.spec.cluster_ref.as_ref();
     let acting = operations.into_iter().filter(|operation| {
         cluster == Some(&operation.spec.cluster_ref)
+            && !awaits_trial(operation, machine)
             && match awaits_endpoint(operation) {
                 // A restore that waits for the endpoint releases only the restored machine, so that
                 // a configuration change can repair its VIP.
@@ -57,6 +60,19 @@ pub fn actor<'a>(
     // Every other operation takes precedence over a reboot by the reboot policy.
     let first = acting.min_by_key(|operation| is_policy_reboot(operation))?;
     Some(Actor::Operation(first.name_any()))
+}
+
+/// Whether an operation waits for the trial of a machine, and has not begun to work on it. Such an
+/// operation leaves the machine open for a revert, so that it does not boot a change that the user
+/// has taken back [trial-before-stop].
+fn awaits_trial(operation: &TalosOperation, machine: &TalosMachine) -> bool {
+    let is_waiting = operation
+        .condition(WAITING)
+        .is_some_and(|waiting| waiting.reason == CHANGE_PENDING);
+    let has_begun = operation.entries().iter().any(|entry| {
+        entry.name == machine.name_any() && entry.phase != MachineOperationPhase::Pending
+    });
+    is_waiting && !has_begun && trial_record(machine).is_some()
 }
 
 /// Returns the entry of a machine in the status of `actor`, if `actor` has recorded a call that stops

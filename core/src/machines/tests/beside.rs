@@ -3,6 +3,8 @@
 use super::undone::sent;
 use super::upkeep::{ENV, SYSCTL, joined, member, outcome};
 use super::*;
+use crate::Parsed;
+use crate::operations::acting::actor;
 use crate::operations::beside::{awaited_change, operation_on, pending_control_plane_task};
 use crate::operations::{self, OperationFacts};
 use crate::talos::health::ApiServer;
@@ -92,6 +94,37 @@ fn an_operation_that_waits_for_a_person_holds_no_change() {
             "{status}"
         );
         assert_eq!(operation_on(&[], [&operation]), None);
+    }
+}
+
+/// [trial-before-stop]
+#[test]
+fn an_operation_that_waits_for_a_trial_holds_no_revert() {
+    let begun = json!([{"name": uuid(2), "phase": "InProgress"}]);
+    for (what, is_on_trial, why, entries, want) in [
+        ("it waits", true, reason::CHANGE_PENDING, json!([]), false),
+        (
+            "the trial has ended",
+            false,
+            reason::CHANGE_PENDING,
+            json!([]),
+            true,
+        ),
+        ("it has begun", true, reason::CHANGE_PENDING, begun, true),
+        (
+            "another wait",
+            true,
+            reason::CLUSTER_LOCK_HELD,
+            json!([]),
+            true,
+        ),
+    ] {
+        let mut machine = machine(2, "worker");
+        machine.status.get_or_insert_default().trial = is_on_trial.then(Box::default);
+        let waiting = json!({"type": "Waiting", "status": "True", "reason": why, "message": "", "lastTransitionTime": now()});
+        let status = json!({"machines": entries, "conditions": [waiting]});
+        let reboot = Parsed::from(operation(&on_second("reboot"), &status));
+        assert_eq!(actor(&machine, [], [&reboot]).is_some(), want, "{what}");
     }
 }
 

@@ -40,7 +40,7 @@ pub(super) fn require_verdict(task: &Task) -> Result<(), StepError> {
     if would_fail_trial(task) {
         return Err(StepError::wait(
             CHANGE_PENDING,
-            "the machine must first stay healthy with its last change",
+            "Ichor first checks whether the machine works with its last change. That usually takes a minute",
         ));
     }
     Ok(())
