@@ -6,7 +6,7 @@ use ichor_ground::paths::workspace;
 use std::path::Path;
 
 /// Pages and headings that released programs and manifests name.
-const RELEASED: [&str; 25] = [
+const RELEASED: [&str; 26] = [
     "docs/guides/accept-changes.md#change-the-endpoint",
     "docs/guides/add-existing-cluster.md#protect-machines-in-use",
     "docs/guides/add-extension.md",
@@ -18,6 +18,7 @@ const RELEASED: [&str; 25] = [
     "docs/guides/init.md",
     "docs/guides/install.md",
     "docs/guides/own-cluster-down.md",
+    "docs/guides/reboot-or-remove.md",
     "docs/guides/reclaim.md",
     "docs/guides/restrict-webhook.md",
     "docs/guides/rotate-cas.md#update-git",

@@ -32,6 +32,7 @@ struct Case {
     longhorn: bool,
     offline: bool,
     boards: bool,
+    dead: Option<String>,
     awaits: Option<Awaited>,
     steps: Vec<Vec<Value>>,
 }
@@ -177,6 +178,9 @@ impl Run {
         if case.longhorn {
             longhorn::create(&site).await?;
         }
+        if let Some(short) = &case.dead {
+            power_off(plane, &site, short).await?;
+        }
         let mut spec = json!({
             "endpoint": "${endpoint}", "talosVersion": "v1.14.0", "kubernetesVersion": "v1.37.2",
             "secretsBundleRef": {"name": cluster}, "kubernetesAccess": "self",
@@ -190,6 +194,7 @@ impl Run {
         ];
         for short in case.machines.keys() {
             let role = match short.as_str() {
+                short if case.dead.as_deref() == Some(short) => continue,
                 short if short.starts_with("worker") => "worker",
                 short if short.starts_with("cp") => "controlplane",
                 _ => continue,
@@ -342,6 +347,20 @@ impl Run {
         let lines = lines.map(|line| self.site.generalize(&line.to_string()) + "\n");
         Ok(lines.collect())
     }
+}
+
+/// Powers a machine off, and marks its Node. The control plane of the tests does not notice a silent kubelet by itself.
+async fn power_off(plane: &ControlPlane, site: &Site, short: &str) -> Result<()> {
+    site.registered(short).await?;
+    let node = site.node(short)?;
+    node.power_off();
+    let silent = json!({"status": {"conditions": [{"type": "Ready", "status": "Unknown"}]}});
+    let merged = plane
+        .kubectl()
+        .merge("node", node.name(), &silent, &["--subresource=status"])
+        .await?;
+    ensure!(merged.ok, "{merged:?}");
+    Ok(())
 }
 
 fn uuid(node: &NodeHandle) -> String {

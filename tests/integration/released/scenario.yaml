@@ -9,6 +9,7 @@
 # offline:  whether "ichor backup restore --from" begins to restore the cluster's snapshot after the controller is killed. The recording then has
 #           its state folder.
 # boards:   whether the machines run an image with the overlay of a board.
+# dead:     a control plane that has no TalosMachine, and is off. It runs again when the work is continued.
 # awaits:   what holds the work: "trial", "confirmation", "pruning", "risk", "correction", "unpause" or "acceptance".
 #           For an acceptance, the last step is undone by hand.
 # steps:    lists of objects, which get the cluster as their clusterRef and as their default name. A step begins when the
@@ -335,6 +336,11 @@ defragment:
   calls: {cp: &defragmented [EtcdDefragment], cp2: *defragmented, cp3: *defragmented}
   steps:
   - - {kind: TalosOperation, spec: {kind: etcdDefragment}}
+
+# etcd still has the member of a control plane that is gone.
+dead:
+  machines: {cp: null, cp2: null, cp3: null}
+  dead: cp3
 
 # Longhorn was asked to move the replica, and the wipe waits for that.
 evacuation:

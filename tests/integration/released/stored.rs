@@ -13,6 +13,7 @@ use base64::engine::general_purpose::STANDARD;
 use futures::future::try_join_all;
 use ichor::runtime::clock;
 use ichor_certs::serving::ServingSecret;
+use ichor_core::cluster::dead_members::DeadMembers;
 use ichor_crds as crds;
 use ichor_ground::controller::NAMESPACE;
 use ichor_ground::{ControlPlane, Controller, Kubectl, World, ensure_eq, eventually};
@@ -361,5 +362,21 @@ fn a_request_from_git_that_a_release_has_listed_is_still_known() -> Result<()> {
         "paused-6c0c1eae",
         &request.spec
     ));
+    Ok(())
+}
+
+/// The condition has the members as JSON in its message, which a round trip of its type does not decode.
+#[test]
+fn a_dead_member_that_a_release_has_reported_is_still_known() -> Result<()> {
+    let text = std::fs::read_to_string(data("stored/c0df6efe/dead.jsonl"))?;
+    let text = with_sample_values(&text)?;
+    let line = text
+        .lines()
+        .find(|line| line.contains(r#""kind":"TalosCluster""#));
+    let cluster: crds::TalosCluster = serde_json::from_str(line.context("no cluster")?)?;
+    let dead = DeadMembers::of(&cluster).context("no dead members")?;
+    let names: Vec<&str> = dead.members.iter().map(|member| &*member.name).collect();
+    ensure_eq!(names, ["dead-c0df6efe-cp3"]);
+    ensure_eq!(dead.voters, 3);
     Ok(())
 }

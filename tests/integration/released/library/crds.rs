@@ -203,6 +203,7 @@ mod conditions {
     use ichor_crds::conditions::{CHANGE_ASSESSED, FAILED_PATCHES, MACHINE_OFF, POWERED_OFF, SERVERS_UNREACHABLE};
     use ichor_crds::conditions::{CONTROLLER_WARNING, FAILED_CHECKS, HAD_NO_NAME_SERVER, LINK_MISSING, NEEDS_MANUAL_ACTION};
     use ichor_crds::conditions::{DISK_PRESSURE, OUTSIDE_SUBNETS, PULL_KEEPS_FAILING, VOLUME_FAILED, WORKER_FIRST};
+    use ichor_crds::conditions::{CHANGE_INHERITED, DEAD_ETCD_MEMBERS, REPLACES};
 }
 
 mod conditions_access {

@@ -26,7 +26,7 @@ variants!(Error, ..: BadDelete(path line reason) BadOperation(number) Conflict(o
     NoBreakSpace(line) NoKind(line) NotADocument(line) NotYaml(line) NothingToDelete(path) Operation(number path reason) Tag(line)
     TooDeep(line) TooLarge(limit) TooManyDeletes TooManyNodes(line most) UnknownField(path line) UnknownKind(kind line)
     Unmergeable(path reason) WrongType(path line expected));
-methods!(Error: without_names);
+methods!(Error: line_mut without_names);
 fields!(Finding: text weight);
 fields!(Forbidden: field remedy);
 fields!(Input: cluster machine patches running secrets volumes);
