@@ -10,22 +10,28 @@ use crate::conformance::release::Release;
 use anyhow::{Context as _, Result, ensure};
 use ichor_crds::ReclaimPhase;
 use ichor_ground::controller::NAMESPACE;
-use ichor_ground::{Request, eventually};
+use ichor_ground::{Kubectl, Request, eventually};
 use serde_json::json;
+
+/// Addresses that the orphan's Pod may get. The first is in the default Pod network of kind and Talos, and the second in Talos's default
+/// Service network. The others are in the default Pod networks of Cilium, k3s and Calico.
+const POD_ADDRESSES: [&str; 5] = [
+    "10.244.0.7",
+    "10.100.0.7",
+    "10.0.0.7",
+    "10.42.0.7",
+    "192.168.0.7",
+];
 
 pub async fn reclaim_orphan(ichor: &Release<'_>) -> Result<()> {
     wait_for_status(ichor, "running").await?;
     let admin = ichor.kubectl();
     let orphan = Orphan::start(ichor.cluster).await?;
-    // The reclaim dials the endpoint to look for volumes, so that is a closed port of the orphan.
-    let endpoint = format!("https://{}:1", orphan.address);
+    let bundle = orphan.bundle().await?;
     admin
-        .apply(&fixtures::talos_cluster(
-            CLUSTER,
-            &endpoint,
-            &orphan.bundle().await?,
-        ))
+        .apply(&orphans_cluster(&orphan.address, &bundle))
         .await?;
+    check_pod_addresses(admin, &bundle).await?;
 
     let path = plugins(admin)?;
     let create = [
@@ -67,6 +73,30 @@ pub async fn reclaim_orphan(ichor: &Release<'_>) -> Result<()> {
     };
     let annotations = [("confirmed-uuid", UUID), ("decision", "allowed")];
     annotated(&ground.plane, "carol", &annotations).await
+}
+
+/// Returns the TalosCluster of an orphan with this address, and its Secret.
+fn orphans_cluster(address: &str, bundle: &str) -> String {
+    let spec = json!({
+        // The reclaim dials the endpoint to look for volumes, so that is a closed port of the orphan.
+        "endpoint": format!("https://{address}:1"),
+        // Admission refuses an endpoint inside these networks. The orphan may be a Pod, whose address is often inside Talos's defaults.
+        // So use networks that are reserved for documentation (RFC 5737).
+        "network": {"podCIDRs": ["198.51.100.0/24"], "serviceCIDRs": ["203.0.113.0/24"]},
+    });
+    fixtures::talos_cluster(CLUSTER, &spec, bundle)
+}
+
+/// Checks in dry runs that the orphan's cluster would be admitted with other Pod networks, too. Without kubelets, the orphan has a loopback
+/// address, which can never be inside a network of its cluster.
+async fn check_pod_addresses(admin: &Kubectl, bundle: &str) -> Result<()> {
+    let dry_run = ["apply", "--dry-run=server", "-f", "-"];
+    for address in POD_ADDRESSES {
+        let objects = orphans_cluster(address, bundle);
+        let output = admin.pipe(&dry_run, &objects).await?;
+        accepted(&output).with_context(|| format!("an orphan at {address}"))?;
+    }
+    Ok(())
 }
 
 /// Waits until a reconciler has reported that the bundle of the request's cluster is missing.

@@ -183,26 +183,26 @@ pub async fn set_up(admin: &Kubectl) -> Result<()> {
 /// Creates a TalosCluster and deletes its secrets bundle, which only admission needs.
 pub async fn add_cluster(admin: &Kubectl, name: &str) -> Result<()> {
     let bundle = Bundle::generate()?.yaml()?;
-    admin
-        .apply(&talos_cluster(name, "https://10.0.0.1:6443", &bundle))
-        .await?;
+    let spec = json!({"endpoint": "https://10.0.0.1:6443"});
+    admin.apply(&talos_cluster(name, &spec, &bundle)).await?;
     admin.delete_bundle(name).await
 }
 
-/// Returns a TalosCluster and its Secret.
-pub fn talos_cluster(name: &str, endpoint: &str, bundle: &str) -> String {
+/// Returns a TalosCluster and its Secret. `spec` has the endpoint, and any optional fields.
+pub fn talos_cluster(name: &str, spec: &Value, bundle: &str) -> String {
     let secret = json!({
         "apiVersion": "v1", "kind": "Secret", "metadata": {"name": format!("{name}-bundle"), "namespace": NAMESPACE},
         "stringData": {"bundle": bundle},
     });
-    let cluster = json!({
+    let mut cluster = json!({
         "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosCluster",
         "metadata": {"name": name, "namespace": NAMESPACE},
         "spec": {
-            "endpoint": endpoint, "talosVersion": "v1.13.5", "kubernetesVersion": "v1.35.4",
+            "talosVersion": "v1.13.5", "kubernetesVersion": "v1.35.4",
             "secretsBundleRef": {"name": format!("{name}-bundle")}, "kubernetesAccess": "self",
         },
     });
+    merge(&mut cluster["spec"], spec);
     json!({"apiVersion": "v1", "kind": "List", "items": [secret, cluster]}).to_string()
 }
 
