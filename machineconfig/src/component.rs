@@ -88,6 +88,30 @@ impl Component {
             .find(|image| !image.is_empty())
     }
 
+    /// Returns the tag of the component's image, such as `v1.36.1-slim`. Returns `None` unless the
+    /// tag begins with `v`.
+    pub fn tag(self, config: &Config) -> Option<&str> {
+        let image = self.image(config)?.split('@').next()?;
+        let tag = image.rsplit_once(':')?.1;
+        tag.starts_with('v').then_some(tag)
+    }
+
+    /// Gives the component's image another tag, if the configuration sets an image. A digest is
+    /// removed, because it would override the tag.
+    pub fn set_tag(self, config: &mut Config, tag: &str) {
+        let Some(image) = self.image(config) else {
+            return;
+        };
+        let name = image.split_once('@').map_or(image, |(name, _)| name);
+        let repository = match name.rsplit_once(':') {
+            // A colon before a slash belongs to the port of the registry.
+            Some((repository, old_tag)) if !old_tag.contains('/') => repository,
+            Some(_) | None => name,
+        };
+        let image = format!("{repository}:{tag}");
+        self.set_image(config, &image);
+    }
+
     /// Whether the configuration disables the component.
     pub fn is_disabled(self, config: &Config) -> bool {
         // Only the controller manager and the scheduler have a key under `machine.controlPlane`.

@@ -4,6 +4,8 @@
 //! A *part* is one setting or list item. Its *place* is a digest of where it is in the
 //! configuration, and so identifies the same part on every machine of a cluster.
 
+mod tags;
+
 use crate::component::{Component, at_version};
 use crate::config::{Config, Document, Id};
 use crate::schema::{self, Type};
@@ -19,7 +21,11 @@ const PATH_MAX: usize = 80;
 /// The digests of all settings and list items of a configuration. They are keyed with the cluster's
 /// machine token, so they cannot be used to test guesses of a secret.
 #[derive(Clone, Debug)]
-pub struct Inventory(BTreeMap<u64, Entry>);
+pub struct Inventory {
+    settings: BTreeMap<u64, Entry>,
+    /// The digests of the tags of the Kubernetes images, by their places. They have no key.
+    tags: BTreeMap<u64, u64>,
+}
 
 /// One setting or list item that a change sets or removes. Statuses store parts as text, so the
 /// computation of the digests must not change.
@@ -49,7 +55,8 @@ struct Entry {
 
 impl Inventory {
     /// Lists the settings of a configuration. The Kubernetes version in images is left out, because
-    /// an upgrade must count neither as a change nor as the correction of a change.
+    /// an upgrade must count neither as a change nor as the correction of a change. A tag that does
+    /// change is a separate part, which [`Part::of_tags`] returns.
     pub fn of(config: &Config) -> Self {
         let main = config.documents().first().map(Document::value);
         let token = main.and_then(|main| main["machine"]["token"].as_str());
@@ -76,24 +83,28 @@ impl Inventory {
             };
             builder.add(&top, &comparable_settings(document));
         }
-        Self(builder.entries)
+        Self {
+            settings: builder.entries,
+            tags: tags::digests(config).collect(),
+        }
     }
 
     /// Returns the digest of the value at the place of a part.
     pub fn value(&self, part: &Part) -> Option<u64> {
-        self.0.get(&part.place).map(|entry| entry.value)
+        let setting = self.settings.get(&part.place).map(|entry| entry.value);
+        setting.or_else(|| self.tags.get(&part.place).copied())
     }
 
     /// Returns what was set or removed since an earlier configuration, sorted by place.
     pub fn since(&self, earlier: &Self) -> Vec<Part> {
         let removed = earlier
-            .0
+            .settings
             .iter()
-            .filter(|(place, _)| !self.0.contains_key(place));
+            .filter(|(place, _)| !self.settings.contains_key(place));
         let mut parts = Vec::new();
-        for (place, entry) in self.0.iter().chain(removed) {
-            let before = earlier.0.get(place).map(|old| old.value);
-            let after = self.0.get(place).map(|new| new.value);
+        for (place, entry) in self.settings.iter().chain(removed) {
+            let before = earlier.settings.get(place).map(|old| old.value);
+            let after = self.settings.get(place).map(|new| new.value);
             let is_in_both = before.is_some() && after.is_some();
             if before != after && (entry.is_leaf || is_in_both) {
                 parts.push(Part {
@@ -271,18 +282,22 @@ impl InventoryBuilder {
         self.entries.insert(place, entry);
     }
 
-    /// Returns the keyed digest of a text below a parent. It has only 48 bits, because thousands of
-    /// statuses may store such digests.
     fn digest(&self, parent: u64, text: &str) -> u64 {
-        let bytes = Sha256::new_with_prefix(self.key)
-            .chain_update(parent.to_be_bytes())
-            .chain_update(text)
-            .finalize();
-        bytes
-            .iter()
-            .take(6)
-            .fold(0, |digest, byte| digest << 8 | u64::from(*byte))
+        digest(&self.key, parent, text)
     }
+}
+
+/// Returns the keyed digest of a text below a parent. It has only 48 bits, because thousands of
+/// statuses may store such digests.
+fn digest(key: &[u8], parent: u64, text: &str) -> u64 {
+    let bytes = Sha256::new_with_prefix(key)
+        .chain_update(parent.to_be_bytes())
+        .chain_update(text)
+        .finalize();
+    bytes
+        .iter()
+        .take(6)
+        .fold(0, |digest, byte| digest << 8 | u64::from(*byte))
 }
 
 #[cfg(test)]

@@ -22,7 +22,7 @@ const INSTALLER: [(&str, &str); 2] = [
 impl<'a> Running<'a> {
     /// The version of a component. An upgrade changes one component after the other.
     pub(super) fn version(&self, component: Component) -> Option<&'a str> {
-        let own = self.config.and_then(|config| tag(config, component));
+        let own = self.config.and_then(|config| component.tag(config));
         let kubelet = self.config.and_then(kubernetes_version).or(self.kubernetes);
         own.or(match component {
             Component::Kubelet => kubelet,
@@ -66,13 +66,7 @@ impl<'a> Running<'a> {
 
 /// The Kubernetes version in a configuration: the tag of the kubelet's image. An upgrade changes this image last.
 pub fn kubernetes_version(config: &Config) -> Option<&str> {
-    tag(config, Component::Kubelet)
-}
-
-fn tag(config: &Config, component: Component) -> Option<&str> {
-    let image = component.image(config)?.split('@').next()?;
-    let tag = image.rsplit_once(':')?.1;
-    tag.starts_with('v').then_some(tag)
+    Component::Kubelet.tag(config)
 }
 
 fn installer(config: &Config) -> Option<&str> {
