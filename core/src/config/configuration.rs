@@ -11,7 +11,7 @@ use crate::config::encryption::lacks_key;
 use crate::config::lookup::find;
 use crate::config::risks::Risks;
 use crate::config::tested::{Refusal, Tested, TestedPatches};
-use crate::config::{patch_text, reach, reboot_cause, rotation, sections};
+use crate::config::{patch_text, reach, reboot_cause, rotation, sections, tags};
 use crate::last_change::LastChange;
 use ichor_crds::{Install, TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage};
 use ichor_machineconfig::{
@@ -189,7 +189,7 @@ impl Objects {
 
     /// Renders the configuration of the machine. `current` is the configuration that the machine
     /// runs, if it was read. The result keeps the versions in `current`, because only operations
-    /// change versions.
+    /// change versions. The exception is an unproven tag from a patch [unproven-tags-go-back].
     pub fn render(
         &self,
         current: Option<&Config>,
@@ -355,6 +355,7 @@ impl Objects {
         if !differences.is_empty() {
             let inventory = Inventory::of(&config);
             parts = inventory.since(&Inventory::of(current));
+            parts.extend(Part::of_tags(current, &config));
             rendered.inventory = Arc::new(Some(inventory).into());
         }
         let render_without = |patch: &TalosConfigPatch| {
@@ -628,12 +629,13 @@ impl Objects {
             .collect();
         // If nothing was read from the machine, assume that it runs the Kubernetes version of the
         // spec. An older image in a patch then gets that version, like the other components.
-        let assumed = current
-            .is_none()
-            .then_some(self.cluster.spec.kubernetes_version.as_str());
+        let declared = self.cluster.spec.kubernetes_version.as_str();
+        let assumed = current.is_none().then_some(declared);
+        let proven =
+            current.and_then(|running| tags::with_proven_tags(running, &self.machine, declared));
         let running = Running {
             kubernetes: self.machine.kubernetes_version().or(assumed),
-            config: current,
+            config: proven.as_ref().or(current),
         };
         ichor_machineconfig::render(&Input {
             cluster: &self.cluster,

@@ -22,6 +22,9 @@
 //! For example, a change sets A and B, and a person then removes B from the patch. The new render
 //! has the change partly, and only A is still in it. The update to that render newly delivers A
 //! only to the machines that do not run A yet.
+//!
+//! The tag of a Kubernetes image is a part, too. An upgrade changes the same tag without a record,
+//! so a recorded tag gets a new value only from an update that changes it [unproven-tags-go-back].
 
 use super::configuration::{ConfigurationError, Objects, Rendered, Update, hash};
 use super::sections;
@@ -110,6 +113,10 @@ impl Content {
         if let Self::Parts(earlier) = self
             && is_listed
         {
+            // A tag that the machine does not run has not arrived, or an upgrade has replaced it.
+            let earlier = earlier
+                .iter()
+                .filter(|part| !part.is_tag() || update.running_value(part) == part.after);
             // The earlier parts come last, so that the map keeps their `before` values.
             let mut by_place: BTreeMap<u64, Part> = update
                 .parts
@@ -132,15 +139,47 @@ impl Content {
         Self::Sections { names, hash }
     }
 
-    /// Keeps only the parts that are in the sections of `other`. If this change consists of whole
-    /// sections, nothing is kept, because sections do not show whether they revert `other`.
+    /// Adds the tags of the `earlier` change that the machine runs, and that `update` replaces. Until
+    /// the update takes effect, each render needs them in the record, or it would keep them.
+    #[must_use]
+    pub fn with_outgoing_tags(self, earlier: &Self, update: &Update) -> Self {
+        let Self::Parts(mut parts) = self else {
+            return self;
+        };
+        for tag in earlier.parts().iter().filter(|part| part.is_tag()) {
+            let is_outgoing =
+                update.running_value(tag) == tag.after && update.rendered.value(tag) != tag.after;
+            if is_outgoing && parts.len() < ENTRIES_MAX && !parts.contains(tag) {
+                parts.push(tag.clone());
+            }
+        }
+        Self::Parts(parts)
+    }
+
+    /// Leaves out the tags that the machine runs, and that `update` keeps.
+    #[must_use]
+    pub fn without_reached_tags(self, update: &Update) -> Self {
+        let Self::Parts(mut parts) = self else {
+            return self;
+        };
+        parts.retain(|part| {
+            let is_reached = update.running_value(part) == part.after
+                && update.rendered.value(part) == part.after;
+            !(part.is_tag() && is_reached)
+        });
+        Self::Parts(parts)
+    }
+
+    /// Keeps only the parts that are in the sections of `other`, and the tags, which no revert could
+    /// lower without a record. If this change consists of whole sections, nothing is kept, because
+    /// sections do not show whether they revert `other`.
     #[must_use]
     pub fn limited_to_sections_of(self, other: &Self) -> Self {
         let Self::Parts(mut parts) = self else {
             return Self::Parts(Vec::new());
         };
         let allowed = other.sections();
-        parts.retain(|part| allowed.contains(&sections::of(&part.path)));
+        parts.retain(|part| part.is_tag() || allowed.contains(&sections::of(&part.path)));
         Self::Parts(parts)
     }
 
@@ -189,7 +228,8 @@ impl Content {
     }
 
     /// Gives each part that `selects` picks the value that it has in `rendered`. Duplicates and
-    /// parts that are back at their original value are left out.
+    /// parts that are back at their original value are left out. So is a tag with another value,
+    /// because that value may come from an upgrade.
     #[must_use]
     pub fn with_edits(self, rendered: &Rendered, selects: impl Fn(&Part) -> bool) -> Self {
         let Self::Parts(mut parts) = self else {
@@ -198,7 +238,11 @@ impl Content {
         let mut seen = BTreeSet::new();
         parts.retain_mut(|part| {
             if selects(part) {
-                part.after = rendered.value(part);
+                let edited = rendered.value(part);
+                if part.is_tag() && edited != part.after {
+                    return false;
+                }
+                part.after = edited;
             }
             let is_reverted = part.before == part.after;
             !is_reverted && seen.insert((part.place, part.after))
@@ -355,10 +399,17 @@ impl Update {
     /// Returns a short ID of the change. Every machine that gets exactly this change has the same
     /// ID.
     pub fn id(&self) -> String {
-        let digests: Vec<String> = self
-            .part_digests()
-            .map(|digest| digest.to_string())
-            .collect();
+        self.id_of(self.part_digests())
+    }
+
+    /// Returns the ID in the form that Ichor stored up to 0.10.0, which left out the tags.
+    pub fn id_without_tags(&self) -> String {
+        let settings = self.parts.iter().filter(|part| !part.is_tag());
+        self.id_of(settings.map(part_digest))
+    }
+
+    fn id_of(&self, digests: impl Iterator<Item = u64>) -> String {
+        let digests: Vec<String> = digests.map(|digest| digest.to_string()).collect();
         let long = if digests.is_empty() {
             self.legacy_id("")
         } else {
@@ -393,7 +444,7 @@ fn share_a_part(parts: &[Part], others: &[Part]) -> bool {
 }
 
 /// Returns the sections that an update changes, possibly with repeats. Neither source is complete
-/// alone: the list of differences may be cut off, and the parts leave out the Kubernetes version.
+/// alone: the list of differences may be cut off, and a difference need not have a part.
 fn changed_sections(update: &Update) -> impl Iterator<Item = String> {
     let differences = update.differences.iter().map(|difference| &difference.path);
     let paths = differences.chain(update.parts.iter().map(|part| &part.path));

@@ -26,6 +26,7 @@ pub mod rotation;
 pub mod sections;
 mod static_addresses;
 pub mod subnets;
+pub(crate) mod tags;
 pub mod target;
 pub(crate) mod tested;
 pub mod untried;

@@ -56,8 +56,9 @@ pub async fn add_upkeep<R: Reader>(
     if let Comparison::Update(update) = &upkeep.comparison {
         let outcome =
             |id: String| with_rollout(process, &facts.machine, |rollout| rollout.outcome(&id));
-        upkeep.outcome =
-            outcome(update.id()).or_else(|| outcome(update.legacy_id(&upkeep.objects)));
+        upkeep.outcome = outcome(update.id())
+            .or_else(|| outcome(update.id_without_tags()))
+            .or_else(|| outcome(update.legacy_id(&upkeep.objects)));
         if !update.risks.keys.is_empty() {
             facts.objects.keys = Some(process.keys(cluster).await?);
         }

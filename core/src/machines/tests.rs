@@ -26,6 +26,7 @@ mod rollout;
 mod simulation;
 mod staged;
 mod subnets;
+mod tags;
 pub(super) mod transitions;
 mod tries;
 mod undone;

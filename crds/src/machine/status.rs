@@ -57,7 +57,7 @@ pub struct TalosMachineStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub maintenance_fingerprint: Option<String>,
-    /// Last observed kubelet version.
+    /// Last observed kubelet version. A tag from a patch appears only when the machine has stayed healthy with it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub kubernetes_version: Option<String>,

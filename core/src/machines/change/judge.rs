@@ -394,14 +394,19 @@ fn record_for_state(
     Record {
         change: last
             .unproven()
-            .map(|change| change_for_state(state, change, seen)),
+            .map(|change| change_for_state(state, change, seen, trial)),
         verdict: verdict.map(|verdict| Stated::new(verdict, seen.stamp)),
         patches: (!patches.is_empty()).then(|| Stated::new(patches, seen.stamp)),
     }
 }
 
 /// Returns the stored change, updated for its new state and for what the reading shows.
-fn change_for_state(state: ChangeState, stored: &Unproven, seen: &Observation<'_>) -> Unproven {
+fn change_for_state(
+    state: ChangeState,
+    stored: &Unproven,
+    seen: &Observation<'_>,
+    trial: Trial,
+) -> Unproven {
     let mut change = stored.clone();
     change.is_undone = state == ChangeState::Failed(Failure::Undone);
     if seen.contact.arrival(Some(stored)) == Arrival::Arrived {
@@ -421,6 +426,21 @@ fn change_for_state(state: ChangeState, stored: &Unproven, seen: &Observation<'_
         let edited = stored.content.clone().with_running_edits(update);
         if !edited.is_empty() {
             change.content = edited;
+        }
+    }
+    // A staged or undone change can stay for weeks. If an upgrade brings the machine to its tag
+    // meanwhile, a revert must not lower that tag [unproven-tags-go-back].
+    let lacks_change = matches!(
+        state,
+        ChangeState::Staged | ChangeState::Failed(Failure::Undone)
+    );
+    if lacks_change
+        && !is_down(&seen.contact, trial)
+        && let Some(update) = seen.update()
+    {
+        let rest = stored.content.clone().without_reached_tags(update);
+        if !rest.is_empty() {
+            change.content = rest;
         }
     }
     change

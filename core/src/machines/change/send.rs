@@ -211,6 +211,7 @@ impl Sending<'_> {
         {
             content = content.missing_before(self.update);
         }
+        let content = self.with_tags_until_boot(content);
         if content.is_empty() {
             return self.revert(SendTransition::Revert, None);
         }
@@ -247,7 +248,8 @@ impl Sending<'_> {
 
     /// Keeps the verdict, and adds to the record only the values that replace its edited parts. A
     /// machine that is broken anyway proves nothing about the update's other settings, and
-    /// recording them would hold them on all other machines.
+    /// recording them would hold them on all other machines. A tag is recorded nevertheless, because
+    /// its revert could not lower it otherwise.
     fn beside_failure(&self) -> Sent {
         // The verdict is stored before the call. If the process were killed in between, the next
         // one would wait for the trial of this update before it judges, and other machines could
@@ -269,7 +271,9 @@ impl Sending<'_> {
             .earlier
             .clone()
             .with_replacements(self.update)
-            .with_new_parts(self.update, |_| may_be_repaired || stages_in_recovery)
+            .with_new_parts(self.update, |part| {
+                part.is_tag() || may_be_repaired || stages_in_recovery
+            })
             .with_edits(&self.update.rendered, |_| is_applied);
         // The boot into a staged edit may end all contact, and nothing would show then which value
         // the machine has got.
@@ -302,10 +306,21 @@ impl Sending<'_> {
         if !follows_revert {
             content = content.limited_to_sections_of(&self.earlier);
         }
+        let content = self.with_tags_until_boot(content);
         if content.is_empty() {
             return self.revert(SendTransition::RevertOfFailure, Some(Verdict::Corrected));
         }
         self.start_new_record(SendTransition::Correction, content, Some(Verdict::Retrying))
+    }
+
+    /// Keeps an unproven tag in the record while its revert or correction waits for a boot. Without
+    /// the record, the next render would take that tag for the machine's version, and stage it again.
+    fn with_tags_until_boot(&self, content: Content) -> Content {
+        if self.mode == Mode::Stage {
+            content.with_outgoing_tags(&self.earlier, self.update)
+        } else {
+            content
+        }
     }
 
     /// A revert ends the record only with Talos's response. If the record ended first and the call
@@ -371,12 +386,16 @@ impl Sending<'_> {
     }
 
     /// Returns the change as it is recorded before the call. It names the configuration that it
-    /// replaces, because a lost call would otherwise look like a repair by hand.
+    /// replaces, because a lost call would otherwise look like a repair by hand. It also keeps the
+    /// unproven tags that the machine would still run after a lost call.
     fn change_before_response(&self, change: &Unproven) -> Unproven {
         let mut change = change.clone();
         if self.mode == Mode::Apply && change.content.is_newly_delivered_by(self.update) {
             change.replaces = self.seen.contact.revision().map(str::to_owned);
         }
+        change.content = change
+            .content
+            .with_outgoing_tags(&self.earlier, self.update);
         change
     }
 }

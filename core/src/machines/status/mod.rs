@@ -9,6 +9,7 @@ use crate::common::status::set_progress;
 use crate::common::text::field;
 use crate::common::version::Minor;
 use crate::config::image::{self, Upgrade};
+use crate::config::tags::is_unproven_kubelet_tag;
 use crate::last_change::LastChange;
 use crate::machines::change::{settings, tries};
 use crate::machines::facts::comparison::{Comparison, Upkeep};
@@ -294,7 +295,14 @@ fn add_configuration(status: &mut TalosMachineStatus, seen: &Running) {
         return;
     };
     if let Some(version) = &configuration.kubernetes_version {
-        status.kubernetes_version = Some(version.clone());
+        // New machines get the version in this status, so it keeps the last proven one
+        // [unproven-tags-go-back].
+        let is_unproven = LastChange::decode(status)
+            .unproven()
+            .is_some_and(|change| is_unproven_kubelet_tag(&change.content, version));
+        if !is_unproven {
+            status.kubernetes_version = Some(version.clone());
+        }
     }
     status.keys_hash.clone_from(&configuration.keys);
     let is_rbac_optional = seen

@@ -786,7 +786,9 @@ spec:
                 maxLength: 128
                 type: string
               kubernetesVersion:
-                description: Last observed kubelet version.
+                description: >-
+                  Last observed kubelet version. A tag from a patch appears only when the machine
+                  has stayed healthy with it.
                 maxLength: 64
                 type: string
               maintenanceFingerprint:
