@@ -17,6 +17,7 @@ mod rendered;
 mod replace;
 mod requeues;
 mod secret;
+mod tags;
 mod trial;
 mod unchanged;
 mod undone;

@@ -38,6 +38,12 @@ impl Kubernetes {
         self.kubelet.split('.').nth(1) != new.kubelet.split('.').nth(1)
     }
 
+    /// Returns whether Talos can pull the image of the kubelet. Only a patch release 99 is missing here. Talos stops the old kubelet first, and the
+    /// service then stays `Preparing` until its image changes (`PreFunc` in `services/kubelet.go`).
+    pub fn has_kubelet_image(&self) -> bool {
+        self.kubelet.split('.').nth(2) != Some("99")
+    }
+
     pub(super) fn read(main: &Value, documents: &[Value]) -> Self {
         let of_kind = |kind: &'static str| documents.iter().filter(move |it| it["kind"] == kind);
         let image = |old: &Value, kind, name: &str| {

@@ -390,8 +390,9 @@ impl State {
     /// Returns whether the process of the kubelet has started.
     pub fn runs_kubelet(&self) -> bool {
         let settings = self.kubelet_settings();
-        let starts =
-            settings.is_some_and(|kubelet| kubelet.kubelet_flags["no-such-flag"].is_null());
+        let starts = settings.is_some_and(|kubelet| {
+            kubelet.has_kubelet_image() && kubelet.kubelet_flags["no-such-flag"].is_null()
+        });
         self.runtime && self.kubelet_from <= Instant::now() && starts
     }
 
