@@ -2,11 +2,12 @@
 
 use super::api_server::OpenRecord;
 use super::scenario::Fault;
+use super::spread::Way;
 use super::world::World;
 use crate::config::configuration::Rendered;
 use crate::last_change::staged_hash;
 use crate::machine_reconciler::Unread;
-use crate::machines::tests::{failure, in_maintenance, runs};
+use crate::machines::tests::{failure, in_maintenance, now, runs};
 use crate::machines::{ApplyPlan, ConfigurationPlan, Connection, DryRun, Reading};
 use crate::talos::calls::{Answer, Cause};
 use crate::talos::health::{Etcd, Node};
@@ -37,13 +38,14 @@ impl World {
 
     pub fn visit(&mut self, index: usize) -> Result<(Reading, Connection<(), u32>), Unread> {
         self.reach(index, self.machines[index].boot)?;
+        let is_control_plane = self.is_control_plane(index);
         let machine = &mut self.machines[index];
         machine.has_passed_dry_run = false;
         let number = u8::try_from(index + 1).expect("a small cluster");
         if !machine.is_installed {
             return Ok((in_maintenance(number), Connection::Maintenance(())));
         }
-        let etcd = if index < 3 {
+        let etcd = if is_control_plane {
             Etcd::Member
         } else {
             Etcd::NotRead
@@ -64,6 +66,8 @@ impl World {
             }
             if machine.is_sick() {
                 seen.health.node = Node::NotReady(None);
+            } else {
+                seen.kubelet_healthy_since = Some(now() + machine.configured_at);
             }
         }
         Ok((reading, Connection::Running(machine.boot)))
@@ -87,12 +91,11 @@ impl World {
         };
         self.trace_status(index, &status);
         let wanted = self.wanted(index);
-        self.check_spread(index, wanted, "first configuration");
         let machine = &mut self.machines[index];
         machine.set_status(Some(status));
         machine.is_installed = true;
         machine.saved = wanted;
-        self.boot(index, false);
+        self.boot(index, Way::Install);
     }
 
     pub fn confirm(&mut self, index: usize, boot: u32, hash: &str) -> Answer {
@@ -122,7 +125,11 @@ impl World {
             machine.has_passed_dry_run || wanted == machine.runs,
             "a change is sent without its dry run",
         );
-        self.check_spread(index, wanted, if plan.staged { "stage" } else { "apply" });
+        self.check_spread(
+            index,
+            wanted,
+            if plan.staged { Way::Stage } else { Way::Apply },
+        );
         if !plan.staged {
             self.check_order(index);
             self.check_change_beside_operation(index, wanted);
@@ -146,7 +153,7 @@ impl World {
             machine.saved = wanted;
         }
         if !plan.staged {
-            self.activate(index, wanted, false);
+            self.activate(index, wanted, Way::Apply);
             self.machines[index].rollback = rollback;
         }
         if self.fault(Fault::NoResponse(index), 60) {

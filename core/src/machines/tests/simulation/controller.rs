@@ -1,6 +1,7 @@
 //! Connects the reconciler of machines to the world of the simulation. Before each request, other reconciles may run.
 
 use super::scenario::Fault;
+use super::spread::Way;
 use super::world::FROM_GIT;
 use super::world::World;
 use crate::config::configuration::Rendered;
@@ -397,6 +398,13 @@ impl Writer for Controller<'_, '_> {
         _: &Facts,
         plan: ConfigurationPlan<Self::Maintenance>,
     ) -> anyhow::Result<Next> {
+        // The installation begins with this call. A machine that breaks later has not been the first
+        // to get the setting, and nothing records what a new machine has got.
+        {
+            let mut world = self.world();
+            let wanted = world.wanted(self.index);
+            world.check_spread(self.index, wanted, Way::Install);
+        }
         self.request("configure").await.install(self.index, &plan);
         Ok(Next::After(LIMITS.watch))
     }

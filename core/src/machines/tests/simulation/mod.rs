@@ -1,31 +1,38 @@
 //! Runs the decisions about changes on a model of a cluster, with real renders [one-gate].
 //!
-//! `world` has the machines, and knows by itself which change has broken which one. `schedule` runs the real reconciler of machines on it,
-//! and `operations` calls the decisions of operations. `ICHOR_SEEDS=0..10000` selects other schedules than the usual ones,
-//! and `ICHOR_DIGESTS` names a file for the digest of each one. `regressions` has explicit scenarios.
+//! `world` has the machines, and `events` what people do to them. `schedule` runs the real reconciler of machines on it, and `operations`
+//! calls the decisions of operations. `spread`, `order` and `recovery` have the requirements. `ICHOR_SEEDS=0..10000` selects other schedules
+//! than the usual ones, and `ICHOR_DIGESTS` names a file for the digest of each one. `regressions` and `overlaps` have explicit scenarios.
 
 mod api_server;
 mod calls;
 mod controller;
+mod events;
 mod operations;
+mod order;
+mod overlaps;
 mod patches;
+mod recovery;
 mod regressions;
 mod scenario;
 mod schedule;
+mod spread;
 mod talos;
 mod trace;
 mod world;
 
 use super::transitions;
+use events::Event;
 pub(super) use operations::completed_power_off;
 use patches::{Setting, Value};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Mutex;
 use trace::Trace;
-use world::{Event, World};
+use world::{Size, World};
 
-const SEEDS: Range<u64> = 0..20;
+/// Six seeds of each size.
+const SEEDS: Range<u64> = 0..24;
 /// Rounds after which every time limit has passed.
 const LONG: usize = 14;
 
@@ -39,51 +46,71 @@ fn a_failed_change_stays_and_a_correction_gets_through() {
         !seeds.is_empty(),
         "ICHOR_SEEDS must select a seed, as 7..8 does"
     );
-    let (digests, taken) = play_all(seeds);
+    let (results, taken) = play_all(seeds);
     let mut missed = transitions::in_code();
     missed.retain(|transition| !taken.contains(*transition));
     println!("transitions that no seed has reached: {missed:?}");
+    let late: Vec<_> = results
+        .iter()
+        .filter(|(_, played)| {
+            played
+                .as_ref()
+                .is_some_and(|played| played.late_spreads > 0)
+        })
+        .map(|(seed, _)| *seed)
+        .collect();
+    println!("seeds with a spread after the time limit: {late:?}");
     if let Some(path) = std::env::var_os("ICHOR_DIGESTS") {
-        let lines: Vec<_> = digests
+        let lines: Vec<_> = results
             .iter()
-            .map(|(seed, digest)| format!("{seed} {}\n", digest.as_deref().unwrap_or("FAILED")))
+            .map(|(seed, played)| match played {
+                Some(played) => format!("{seed} {}\n", played.digest),
+                None => format!("{seed} FAILED\n"),
+            })
             .collect();
         std::fs::write(path, lines.concat()).expect("ICHOR_DIGESTS names a writable file");
     }
-    let failed: Vec<_> = digests
+    let failed: Vec<_> = results
         .iter()
-        .filter(|(_, digest)| digest.is_none())
+        .filter(|(_, played)| played.is_none())
         .map(|(seed, _)| *seed)
         .collect();
     assert_eq!(failed, [0; 0]);
 }
 
-/// Returns the digest of each seed, or `None` where a requirement has failed, and the transitions
+/// The result of a seed that has met all requirements.
+#[derive(Debug, PartialEq)]
+struct Played {
+    digest: String,
+    late_spreads: usize,
+}
+
+/// Returns the result of each seed, or `None` where a requirement has failed, and the transitions
 /// that any seed has reached.
-fn play_all(seeds: Range<u64>) -> (BTreeMap<u64, Option<String>>, BTreeSet<String>) {
+fn play_all(seeds: Range<u64>) -> (BTreeMap<u64, Option<Played>>, BTreeSet<String>) {
     // Each thread renders the configurations for itself, which pays off only with many seeds.
     let threads = if seeds.end - seeds.start > 100 {
         std::thread::available_parallelism().map_or(1, usize::from)
     } else {
         1
     };
-    let digests = Mutex::new(BTreeMap::new());
+    let results = Mutex::new(BTreeMap::new());
     let taken = Mutex::new(BTreeSet::new());
     std::thread::scope(|scope| {
         for first in 0..threads {
             let share = seeds.clone().skip(first).step_by(threads);
             scope.spawn(|| {
                 for seed in share {
-                    let digest =
+                    let played =
                         std::panic::catch_unwind(|| play(seed, Trace::if_requested())).ok();
-                    digests.lock().expect("no panic").insert(seed, digest);
+                    results.lock().expect("no panic").insert(seed, played);
                 }
                 taken.lock().expect("no panic").extend(transitions::take());
             });
         }
     });
     (
-        digests.into_inner().expect("no panic"),
+        results.into_inner().expect("no panic"),
         taken.into_inner().expect("no panic"),
     )
 }
@@ -155,15 +182,15 @@ fn a_person_reboots_two_stuck_control_planes_into_their_correction() {
     assert_eq!(world.broken(), [0; 0]);
 }
 
-/// Runs the schedule of a seed, and returns its digest.
-fn play(seed: u64, trace: Trace) -> String {
-    let mut world = World::new(seed);
+/// Runs the schedule of a seed.
+fn play(seed: u64, trace: Trace) -> Played {
+    let mut world = World::of_size(seed, Size::of_seed(seed));
     world.trace = trace;
     world.has_faults = true;
-    world.happen(Event::Rolling(world.seed.is_multiple_of(2)));
+    world.attempt(Event::Rolling(world.seed.is_multiple_of(2)));
     for _ in 0..10 {
         let event = world.any_event();
-        world.happen(event);
+        world.attempt(event);
         let rounds = [0, 1, 1, 3, 5, LONG][world.script.below(6)];
         world.run(rounds);
     }
@@ -171,7 +198,10 @@ fn play(seed: u64, trace: Trace) -> String {
     world.run(5);
     world.check_explained();
     world.correct_everything();
-    world.trace.digest()
+    Played {
+        digest: world.trace.digest(),
+        late_spreads: world.late_spreads,
+    }
 }
 
 /// Returns a cluster in which a bad value has broken one machine, long ago.

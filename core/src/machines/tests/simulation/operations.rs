@@ -1,18 +1,20 @@
 //! Runs the reboot policy and an upgrade in the simulation.
 
 use super::schedule::Work;
+use super::spread::Way;
 use super::world::{Machine, World};
 use crate::Parsed;
 use crate::cluster::drain::Drain;
 use crate::cluster::etcd::Etcd;
 use crate::machines::Actor;
+use crate::machines::change::gate::concerns_others;
 use crate::operations::preflight::{self, Hold, Readings, needs_preflight};
 use crate::operations::reboot_policy::{self, is_policy_reboot};
 use crate::operations::steps::tests::{Fake, decided, succeeded};
 use crate::operations::steps::{Action, Drained, Halt, Presence, Progress, Task};
 use crate::operations::{
     self, Entry, OperationFacts, Plan, Procedure, Report, RequestPlan, Settings, Turn, acting,
-    beside, is_over,
+    beside, is_over, machines_to_read, replans,
 };
 use crate::talos::calls::{Answer, Cause, EtcdAnswer, Order, Stage};
 use crate::talos::controllers::NextBoot;
@@ -33,20 +35,26 @@ const DRAIN_LIMIT: Duration = Duration::from_mins(2);
 const VERSIONS: [&str; 2] = ["v1.12.9", "v1.13.9"];
 
 impl World {
-    pub fn start_upgrade(&mut self) {
-        if self.operations.iter().all(is_policy_reboot) {
+    /// Starts the upgrade, unless the cluster has had one. Returns whether it was started.
+    pub fn start_upgrade(&mut self) -> bool {
+        let is_first = self.operations.iter().all(is_policy_reboot);
+        if is_first {
             let block = json!({"version": VERSIONS[1], "image": "installer"});
             let spec = json!({"clusterRef": {"name": "prod"}, "kind": "talosUpgrade", "talosUpgrade": block});
             let spec = serde_json::from_value(spec).expect("a spec");
             self.operations.push(TalosOperation::new("upgrade", spec));
         }
+        is_first
     }
 
     /// Lets an operation switch a machine off. It wakes the reconciler of the machine at its start and at its end.
-    pub fn power_off(&mut self, index: usize) {
-        let machine = &self.machines[index];
-        if !machine.exists || machine.is_silent() || self.request(index).is_some() {
-            return;
+    /// Returns whether the machine was switched off.
+    pub fn power_off(&mut self, index: usize) -> bool {
+        let Some(machine) = self.machines.get(index).filter(|machine| machine.exists) else {
+            return false;
+        };
+        if machine.is_silent() || self.request(index).is_some() || self.is_ichor_down() {
+            return false;
         }
         let has_faults = std::mem::take(&mut self.has_faults);
         self.machines[index].stale = None;
@@ -64,6 +72,7 @@ impl World {
                 began_at,
             ));
         }
+        machine.is_off
     }
 
     pub fn open_operations(&self) -> Vec<Parsed<TalosOperation>> {
@@ -95,7 +104,8 @@ impl World {
 
     /// Reconciles the cluster, and each operation unless another one has the lock.
     pub fn operate(&mut self) {
-        let machines: Vec<_> = self.objects().collect();
+        let stored = self.stored(|_| true);
+        let machines: Vec<_> = stored.iter().map(|machine| machine.object()).collect();
         let decision =
             reboot_policy::decide(&self.cluster, &machines, &Vec::from_iter(&self.operations));
         self.cluster.status.get_or_insert_default().automatic_reboot = decision.record;
@@ -110,14 +120,38 @@ impl World {
         }
     }
 
+    /// Returns the machines that the controller reads for an operation.
+    fn machines_of(&self, operation: &TalosOperation) -> Vec<TalosMachine> {
+        if replans(operation) {
+            return self.copies_of_stored(|_| true);
+        }
+        let names = machines_to_read(operation);
+        self.objects()
+            .filter(|machine| {
+                names
+                    .iter()
+                    .all(|names| names.contains(&machine.name_any()))
+            })
+            .cloned()
+            .collect()
+    }
+
+    fn copies_of_stored(&self, selects: impl Fn(&TalosMachine) -> bool) -> Vec<TalosMachine> {
+        let stored = self.stored(selects);
+        stored
+            .iter()
+            .map(|machine| machine.object().clone())
+            .collect()
+    }
+
     fn advance(&mut self, at: usize) {
         let facts = OperationFacts {
             now: self.now(),
             operation: self.operations[at].clone(),
             cluster: Some(self.cluster.clone()),
-            machines: self.objects().cloned().collect(),
+            machines: self.machines_of(&self.operations[at]),
             own_node: None,
-            is_own_cluster: false,
+            is_own_cluster: self.is_inside,
             known: Duration::MAX,
             leads_since: operations::tests::at(0),
             superseded_by: None,
@@ -161,10 +195,15 @@ impl World {
             .filter(|task| needs_preflight(task))
             .cloned()
             .collect();
+        let mut machines = snapshot.machines.clone();
+        machines.extend(self.copies_of_stored(|other| {
+            let is_read = |own: &TalosMachine| own.metadata.name == other.metadata.name;
+            concerns_others(other) && !snapshot.machines.iter().any(is_read)
+        }));
         let facts = preflight::Facts {
             operation: &snapshot.operation,
             cluster: &self.cluster,
-            machines: &snapshot.machines,
+            machines: &machines,
             plan: &Procedure::of_tasks(&self.cluster, &tasks),
             now: snapshot.now,
         };
@@ -199,10 +238,10 @@ impl World {
             ..EtcdMemberView::default()
         };
         let mut fake = Fake {
-            etcd: (index < 3).then(|| Etcd {
+            etcd: self.is_control_plane(index).then(|| Etcd {
                 answer: EtcdAnswer::Answers,
                 own: Some(index.to_string()),
-                members: (0..3).map(member).collect(),
+                members: (0..self.control_planes).map(member).collect(),
                 ..Etcd::default()
             }),
             problem: machine
@@ -211,7 +250,7 @@ impl World {
             silent_for: task.waited,
             ..Fake::on_boot(&machine.boot.to_string(), index)
         };
-        fake.report.is_control_plane = index < 3;
+        fake.report.is_control_plane = self.is_control_plane(index);
         VERSIONS[usize::from(machine.is_upgraded)].clone_into(&mut fake.report.version);
         if machine.runs.stall()
             && let Presence::Running { stage, .. } = &mut fake.presence
@@ -227,6 +266,7 @@ impl World {
             Action::Drain { then, .. }
                 if self.blocked_drain == Some(index) && !task.fails_if_blocked() =>
             {
+                self.has_met_blocked_drain.set(true);
                 let drain = if task.waited < DRAIN_LIMIT {
                     Drain::Waiting("a Pod".to_owned())
                 } else {
@@ -251,15 +291,15 @@ impl World {
         let mut answers = Vec::new();
         for (name, order) in plan.recorded(&recorded).expect("the record") {
             let (index, way) = match order.into_order() {
-                Order::Power(index, _) => (index, "policy"),
-                Order::Install { fresh, .. } => (fresh, "upgrade"),
+                Order::Power(index, _) => (index, Way::BootByPolicy),
+                Order::Install { fresh, .. } => (fresh, Way::BootByUpgrade),
                 other => panic!("{other:?}"),
             };
-            self.trace(way, index);
+            self.trace(&format!("{way:?}"), index);
             self.check_spread(index, self.machines[index].saved, way);
             self.check_reboot_beside_change(index);
-            self.machines[index].is_upgraded |= way == "upgrade";
-            self.boot(index, true);
+            self.machines[index].is_upgraded |= way == Way::BootByUpgrade;
+            self.boot(index, way);
             answers.push((name, Answer::Accepted));
         }
         self.operations[at].status =

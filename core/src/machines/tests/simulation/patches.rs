@@ -21,6 +21,8 @@ pub enum Setting {
     Remedy,
     /// It is sent in try mode.
     Link,
+    /// The only control plane gets it in try mode, if Ichor runs inside.
+    Kubelet,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -40,7 +42,7 @@ pub enum Value {
 
 /// The value of each setting.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub struct Patches(pub [Value; 6]);
+pub struct Patches(pub [Value; 7]);
 
 /// The index of a setting, and its value.
 pub type Part = (usize, Value);
@@ -134,6 +136,7 @@ impl Patches {
             "nodeLabels",
             "sysfs",
             "network",
+            "kubelet",
         ];
         for (field, value) in fields.into_iter().zip(self.0) {
             let text = format!("{value:?}").to_lowercase();
@@ -142,6 +145,7 @@ impl Patches {
                 ("network", _) => {
                     json!({"interfaces": [{"interface": "eth9", "mtu": 1500 + value as u16}]})
                 }
+                ("kubelet", _) => json!({"extraArgs": {"key": text}}),
                 ("certSANs", _) => json!([text]),
                 _ => json!({"key": text}),
             };

@@ -1,6 +1,10 @@
 //! Scenarios that random schedules have found. Each one breaks a requirement of the world if the
 //! rule in its name is missing.
 
+use super::events::Event::{
+    Accept, AddMachine, BlockDrain, Commit, Edit, HideBoot, Pause, PowerOff, Reboot, Remove,
+    Repair, Rolling, Upgrade,
+};
 use super::patches::Setting::{Env, Label, Link, Name, Sysctl};
 use super::patches::Value::{Absent, Good, Kills, Sickens, Stalls, Unusable};
 use super::scenario::Fault::{
@@ -9,10 +13,6 @@ use super::scenario::Fault::{
 use super::scenario::Step::{Do, First, Inject, OnlyWorkers, Run};
 use super::scenario::{play, play_unless_inherited};
 use super::schedule::Work::{Machine, Operations};
-use super::world::Event::{
-    Accept, AddMachine, BlockDrain, Commit, Edit, HideBoot, Pause, PowerOff, Reboot, Remove,
-    Repair, Rolling, Upgrade,
-};
 
 const STUCK: &str = "a correction does not get through";
 

@@ -1,15 +1,20 @@
 //! Plays an explicit list of events and faults. Nothing in it is random, so a scenario keeps its
 //! meaning when the simulation learns another kind of event.
 
+use super::events::Event;
 use super::schedule::Work;
-use super::world::{Event, World};
+use super::world::{Size, World};
 
-/// One line of a scenario. Machines 0 to 2 are the control planes, and 3 and 4 are the workers.
+/// One line of a scenario. The control planes have the first indexes. So in the usual cluster, the
+/// workers are 3 and 4.
 #[derive(Clone, Copy, Debug)]
 pub enum Step {
     /// The patches select only the workers.
     OnlyWorkers,
+    /// This event happens, and must have an effect.
     Do(Event),
+    /// This event happens, and must have no effect.
+    InVain(Event),
     /// This fault happens at its next opportunity.
     Inject(Fault),
     /// From now on, each round begins with this work. The other machines follow by their indexes,
@@ -48,6 +53,11 @@ pub fn play(steps: &[Step]) {
     play_in(World::new(0), steps);
 }
 
+/// Does the same in a cluster of another size.
+pub fn play_with(size: Size, steps: &[Step]) {
+    play_in(World::of_size(0, size), steps);
+}
+
 /// Does the same for a wait that release 0.9.0 never ended. With the statuses of that release, the
 /// wait must stay, which breaks the `requirement`.
 pub fn play_unless_inherited(requirement: &str, steps: &[Step]) {
@@ -68,6 +78,10 @@ fn play_in(mut world: World, steps: &[Step]) {
         match *step {
             Step::OnlyWorkers => world.only_workers = true,
             Step::Do(event) => world.happen(event),
+            Step::InVain(event) => {
+                let has_effect = world.attempt(event);
+                world.require(!has_effect, &format!("{event:?} has an effect"));
+            }
             Step::Inject(fault) => world.injected.push(fault),
             Step::First(work) => world.fixed_order = Some(work),
             Step::Run(rounds) => world.run(rounds),
@@ -78,5 +92,18 @@ fn play_in(mut world: World, steps: &[Step]) {
         &format!("these faults have not happened: {:?}", world.injected),
     );
 
+    let blocks_drain = world.blocked_drain.is_some();
     world.correct_everything();
+    world.require(
+        !blocks_drain || world.has_met_blocked_drain.get(),
+        "BlockDrain has no effect",
+    );
+    world.require(
+        !world.machines.iter().any(|machine| machine.hides_boot),
+        "HideBoot has no effect",
+    );
+    world.require(
+        world.late_spreads == 0,
+        "a change has spread after the time limit",
+    );
 }

@@ -65,7 +65,14 @@ impl World {
         while !queue.is_empty() || !running.is_empty() {
             let mut world = shared.lock().expect("no earlier panic");
             world.end_failures();
-            if world.is_killed() {
+            if running.is_empty() {
+                world.note_seen_boots();
+            }
+            if world.is_ichor_down() {
+                running.clear();
+                queue.clear();
+                world.has_lost_process = true;
+            } else if std::mem::take(&mut world.has_lost_process) || world.is_killed() {
                 running.clear();
                 world.restart();
             } else if !queue.is_empty() && (running.is_empty() || world.fault(Fault::Overlap, 4)) {

@@ -1,0 +1,185 @@
+//! What people do to the cluster of the simulation.
+
+use super::patches::{Patches, Setting, Value};
+use super::scenario::Fault;
+use super::spread::Way;
+use super::world::{WORKER, World};
+use ichor_crds::{Acceptance, RebootPolicy, RiskyChange};
+use std::mem::replace;
+
+#[derive(Clone, Copy, Debug)]
+pub enum Event {
+    Edit(Setting, Value),
+    /// A commit has this setting, and edits the label, too.
+    Commit(Setting, Value),
+    /// An operation switches a worker off.
+    PowerOff(usize),
+    Pause(bool),
+    Rolling(bool),
+    /// A person removes the bad settings from a broken machine.
+    Repair,
+    /// A person deletes the object of a broken worker.
+    Remove,
+    /// A person presses the button of a machine.
+    Reboot(usize),
+    Accept,
+    AddMachine,
+    Upgrade,
+    Restart,
+    /// The next reading of a machine lacks its boot ID.
+    HideBoot(usize),
+    /// A Pod on this machine cannot be evicted any more.
+    BlockDrain(usize),
+}
+
+impl World {
+    pub fn any_event(&mut self) -> Event {
+        let value =
+            [Value::Absent, Value::Good, Value::Sickens, Value::Kills][self.script.below(4)];
+        let or_absent = |other| if value.is_bad() { other } else { Value::Absent };
+        let index = self.script.below(self.machines.len());
+        let live = if value.is_bad() && self.script.below(3) == 0 {
+            Value::Unusable
+        } else {
+            value
+        };
+        match self.script.below(42) {
+            0..3 => Event::Edit(Setting::Sysctl, live),
+            3..7 => Event::Edit(Setting::Env, value),
+            7 => Event::Edit(Setting::Name, or_absent(Value::Sickens)),
+            8..11 => Event::Edit(Setting::Label, or_absent(Value::Good)),
+            11 => Event::Edit(Setting::Remedy, Value::Good),
+            12..14 => Event::Pause(value == Value::Kills),
+            14..16 => Event::Repair,
+            16 => Event::Remove,
+            17..19 => Event::Reboot(index),
+            19 => Event::Accept,
+            20 => Event::AddMachine,
+            21..23 => Event::Upgrade,
+            23 => Event::HideBoot(index),
+            24..26 => Event::Commit(Setting::Sysctl, live),
+            26..28 => Event::Commit(Setting::Env, value),
+            28 => Event::Edit(Setting::Link, or_absent(Value::Kills)),
+            29 => Event::Edit(Setting::Link, or_absent(Value::Good)),
+            30..32 => Event::PowerOff(index.max(self.control_planes)),
+            32..34 => Event::Edit(Setting::Env, Value::Stalls),
+            34..37 => Event::BlockDrain(index),
+            37..40 if value == Value::Kills => Event::Edit(Setting::Kubelet, Value::Unusable),
+            37..40 => Event::Edit(Setting::Kubelet, value),
+            _ => Event::Restart,
+        }
+    }
+
+    /// Lets an event of a written scenario happen. It must have an effect, or the scenario would
+    /// not play what it says.
+    pub fn happen(&mut self, event: Event) {
+        let has_effect = self.attempt(event);
+        self.require(has_effect, &format!("{event:?} has no effect"));
+    }
+
+    /// Lets an event happen, and returns whether it has had an effect.
+    pub fn attempt(&mut self, event: Event) -> bool {
+        self.note(&format!("{event:?}"));
+        let has_effect = self.carry_out(event);
+        if matches!(
+            event,
+            Event::Edit(..) | Event::Commit(..) | Event::Pause(_) | Event::Rolling(_)
+        ) {
+            self.edits += 1;
+            let is_in_secret =
+                matches!(event, Event::Edit(..)) && self.fault(Fault::EditInSecret, 4);
+            if !is_in_secret {
+                self.report_edits();
+            }
+        }
+        self.end_failures();
+        has_effect
+    }
+
+    fn carry_out(&mut self, event: Event) -> bool {
+        let broken = self.broken().pop();
+        match event {
+            Event::Edit(setting, value) => {
+                replace(&mut self.patches.0[setting as usize], value) != value
+            }
+            Event::Commit(setting, value) => {
+                self.patches.0[setting as usize] = value;
+                let label = &mut self.patches.0[Setting::Label as usize];
+                *label = if *label == Value::Good {
+                    Value::Absent
+                } else {
+                    Value::Good
+                };
+                true
+            }
+            Event::PowerOff(index) => self.power_off(index),
+            Event::Pause(is_paused) => {
+                self.cluster.spec.paused.replace(is_paused).unwrap_or(false) != is_paused
+            }
+            Event::Rolling(is_rolling) => {
+                let policy = is_rolling.then_some(RebootPolicy::Rolling);
+                replace(&mut self.cluster.spec.reboot_policy, policy) != policy
+            }
+            Event::Repair => {
+                let Some(index) = broken else { return false };
+                self.repair(index);
+                true
+            }
+            Event::Remove => {
+                let Some(index) = broken.filter(|index| !self.is_control_plane(*index)) else {
+                    return false;
+                };
+                self.machines[index].exists = false;
+                self.forget(index);
+                true
+            }
+            Event::Reboot(index) => {
+                self.machines[index].is_disturbed = true;
+                self.boot(index, Way::BootByPerson);
+                self.machines[index].exists && self.machines[index].is_installed
+            }
+            Event::Accept => self.accept(|_| true),
+            Event::AddMachine => {
+                self.add_machine(WORKER);
+                true
+            }
+            Event::Upgrade => self.start_upgrade(),
+            Event::Restart => {
+                self.restart();
+                true
+            }
+            Event::BlockDrain(index) => self.blocked_drain.replace(index) != Some(index),
+            Event::HideBoot(index) => !replace(&mut self.machines[index].hides_boot, true),
+        }
+    }
+
+    /// Accepts the selected entries that machines wait for. Returns whether there were any.
+    pub fn accept(&mut self, selects: fn(&Acceptance) -> bool) -> bool {
+        let statuses = self.objects().flat_map(|object| &object.status);
+        let awaited = statuses.flat_map(|status| &status.awaiting_acceptance);
+        let entries: Vec<_> = awaited
+            .map(RiskyChange::acceptance)
+            .filter(selects)
+            .collect();
+        if entries
+            .iter()
+            .any(|entry| entry.setting == Acceptance::TRY_AGAIN)
+        {
+            self.excuse_reported_failures();
+        }
+        self.edits += entries.len();
+        self.cluster.spec.accept.extend_from_slice(&entries);
+        self.report_edits();
+        !entries.is_empty()
+    }
+
+    pub fn repair(&mut self, index: usize) {
+        let machine = &mut self.machines[index];
+        let repaired = |value: Value| if value.is_bad() { Value::Absent } else { value };
+        machine.runs = Patches(machine.runs.0.map(repaired));
+        machine.saved = machine.runs;
+        machine.rollback = None;
+        machine.configure(self.elapsed);
+        machine.is_disturbed = true;
+    }
+}

@@ -1,0 +1,135 @@
+//! Scenarios in which a machine is due for a setting while another one tests it
+//! [one-test-at-a-time].
+
+use super::events::Event::{AddMachine, Edit, Reboot, Repair, Rolling, Upgrade};
+use super::patches::Setting::{Env, Kubelet, Sysctl};
+use super::patches::Value::{Absent, Good, Kills, Sickens, Stalls, Unusable};
+use super::scenario::Fault::Stale;
+use super::scenario::Step::{Do, First, InVain, Inject, OnlyWorkers, Run};
+use super::scenario::{play, play_with};
+use super::schedule::Work::{Machine, Operations};
+use super::world::{Size, World};
+
+#[test]
+fn the_policy_does_not_boot_a_setting_that_a_worker_has_on_trial() {
+    play(&[
+        Do(Rolling(true)),
+        Do(Edit(Sysctl, Sickens)),
+        Run(1),
+        Do(Edit(Env, Good)),
+        First(&[
+            Machine(0),
+            Machine(1),
+            Machine(2),
+            Machine(4),
+            Operations,
+            Operations,
+            Operations,
+        ]),
+        Run(1),
+        First(&[Operations, Operations, Operations]),
+        Run(4),
+    ]);
+}
+
+#[test]
+fn a_begun_reboot_does_not_boot_a_setting_that_a_new_worker_gets_at_once() {
+    play(&[
+        Do(Edit(Env, Good)),
+        Run(1),
+        Do(AddMachine),
+        Run(2),
+        Do(Rolling(true)),
+        Do(Edit(Sysctl, Sickens)),
+        First(&[
+            Machine(0),
+            Machine(1),
+            Machine(2),
+            Operations,
+            Operations,
+            Operations,
+        ]),
+        Run(6),
+    ]);
+}
+
+#[test]
+fn no_worker_gets_at_once_what_the_policy_has_booted() {
+    play(&[
+        Do(Rolling(true)),
+        Do(Edit(Sysctl, Kills)),
+        Do(Edit(Env, Good)),
+        Run(2),
+        Do(Edit(Env, Absent)),
+        First(&[Machine(4)]),
+        Run(4),
+    ]);
+}
+
+#[test]
+fn an_upgrade_does_not_boot_what_an_upgraded_worker_has_on_trial() {
+    for rounds in 8..14 {
+        play(&[
+            OnlyWorkers,
+            Do(Edit(Env, Good)),
+            Run(1),
+            Do(Upgrade),
+            Run(rounds),
+            Do(Edit(Sysctl, Unusable)),
+            Run(6),
+        ]);
+    }
+}
+
+#[test]
+fn the_policy_asks_again_after_its_drain_and_finds_what_a_person_has_booted() {
+    play(&[
+        Do(Rolling(true)),
+        Do(Edit(Env, Stalls)),
+        Run(1),
+        Do(Reboot(4)),
+        First(&[Machine(4)]),
+        Run(4),
+    ]);
+}
+
+#[test]
+fn a_new_worker_is_not_installed_with_a_setting_whose_record_the_store_lacks() {
+    play(&[
+        Do(Edit(Kubelet, Sickens)),
+        Do(AddMachine),
+        Inject(Stale(3, "store_record")),
+        Run(4),
+    ]);
+}
+
+#[test]
+fn no_worker_is_installed_with_what_the_only_control_plane_tries() {
+    play_with(
+        Size::inside(0),
+        &[
+            Do(Edit(Kubelet, Sickens)),
+            Run(1),
+            Do(AddMachine),
+            Run(12),
+            // Talos has reverted the try.
+            InVain(Repair),
+        ],
+    );
+}
+
+#[test]
+fn the_only_control_plane_keeps_a_kubelet_setting_only_after_its_try() {
+    let mut world = World::of_size(0, Size::inside(0));
+    world.happen(Edit(Kubelet, Good));
+    world.run(1);
+    assert!(world.machines[0].rollback.is_some());
+    world.run(4);
+    assert_eq!(world.machines[0].saved, world.wanted(0));
+}
+
+#[test]
+#[should_panic(expected = "Repair has no effect")]
+fn a_scenario_fails_if_an_event_has_no_effect() {
+    play(&[Do(Repair)]);
+}
