@@ -142,7 +142,7 @@ impl Reconcilers {
             self.settings.clone(),
             own_node,
             self.args.backups.backup_claims_dir.clone(),
-            self.args.machines.machine_settle_time,
+            self.args.machines.test_limits(),
             self.args.machines.machine_quiet_time,
         ));
         add(&self.args, &self.own_metrics, &mut manager, &services);

@@ -10,6 +10,7 @@ use crate::kit::memory::Memory;
 use crate::kit::{Manager, Waker};
 use crate::runtime::api_server::Roots;
 use crate::runtime::fence::Fence;
+use ichor_core::machines::change::testing::TestLimits;
 use ichor_core::git::restored::Revision;
 use ichor_core::machines::patches::Verified;
 use ichor_core::operations::power_policy::Watch;
@@ -73,8 +74,8 @@ pub struct Services {
     pub operation_queue: OnceLock<Waker>,
     /// Time between two attempts when time can fix a failure (record 0060).
     pub recheck: Duration,
-    /// Time for which a machine is watched after a change, before others follow.
-    pub settle: Duration,
+    /// For how long a machine is watched after a change before others follow, and for how long at most.
+    pub test_limits: TestLimits,
     /// Whether loopback and link-local addresses are dialled.
     pub allow_local_addresses: bool,
 }
@@ -108,7 +109,7 @@ impl Services {
         settings: Settings,
         own_node: Option<String>,
         claims: PathBuf,
-        settle: Duration,
+        test_limits: TestLimits,
         quiet: Duration,
     ) -> Self {
         let (client, namespace) = (manager.client.clone(), manager.namespace.clone());
@@ -149,7 +150,7 @@ impl Services {
             leader: settings.leader,
             operation_queue: OnceLock::new(),
             recheck: settings.recheck,
-            settle,
+            test_limits,
             allow_local_addresses,
         }
     }

@@ -47,6 +47,14 @@ pub struct Unproven {
     pub is_undone: bool,
 }
 
+impl Unproven {
+    /// Whether a fault that began at this time is not older than the change.
+    pub fn may_explain_fault_since(&self, unhealthy_since: Timestamp) -> bool {
+        self.recorded_at
+            .is_none_or(|recorded_at| unhealthy_since >= recorded_at)
+    }
+}
+
 /// What a change consists of. `config::content` compares it with configurations.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Content {

@@ -6,6 +6,7 @@
 //! during the call. Only then is the configuration sent, and Talos's response reported.
 
 use super::memory::Converged;
+use super::others::{self, Live};
 use super::process::{Process, cluster_of, uid};
 use super::report::{report, with_trial_record};
 use super::timers::run_try_timer;
@@ -15,10 +16,12 @@ use crate::Next;
 use crate::common::status::spec_changed;
 use crate::last_change::{ChangeState, staged_hash};
 use crate::machines::{
-    ApplyPlan, Comparison, ConfirmPlan, Facts, record_answers, report_operation, report_refusal,
-    report_turn, tries_api_server,
+    ApplyPlan, Comparison, ConfirmPlan, Facts, Report, record_answers, report_gate,
+    report_operation, report_refusal, report_turn, tries_api_server,
 };
+use crate::operations::beside::operation_on;
 use crate::talos::calls::Answer;
+use ichor_crds::TalosMachineStatus;
 use kube::ResourceExt as _;
 
 /// Sends a changed configuration, or reports that the machine must wait for its turn.
@@ -38,10 +41,10 @@ pub async fn apply<W: Writer>(
         plan.adapt(rollout, settings);
     });
     let status_before = facts.machine.status.clone();
-    let sent = Box::pin(send(process, facts, &mut plan)).await;
+    let sent = Box::pin(send(process, facts, &mut plan, status_before.as_ref())).await;
     let answer = match &sent {
         Ok(Sent::Called(response)) => Some(&response.answer),
-        Ok(Sent::Outdated | Sent::BlockedByOperation(_)) | Err(_) => None,
+        Ok(Sent::Outdated | Sent::GaveWay(_)) | Err(_) => None,
     };
     with_rollout(process, &facts.machine, |rollout| {
         plan.note_answer(rollout, answer, process.instant());
@@ -49,23 +52,13 @@ pub async fn apply<W: Writer>(
     // If the change was sent in try mode, its time counts from Talos's response, so the timer must
     // start now.
     run_try_timer(process, &facts.machine);
-    // If the machine did not get the change, the report builds on the status from before the call.
-    // Writing that report removes the recorded change from the status again.
-    let facts_before_call = || {
-        let mut before = Box::new(facts.clone());
-        before.machine.status = status_before;
-        before
-    };
     let sent = sent?;
     if !matches!(sent, Sent::Outdated) {
         turns::mark_used(process, &facts.machine);
     }
     let response = match sent {
         Sent::Outdated => return Ok(Next::After(settings.watch)),
-        Sent::BlockedByOperation(operation) => {
-            let waits = report_operation(&facts_before_call(), &operation, settings);
-            return report(process, facts, waits).await;
-        }
+        Sent::GaveWay(waits) => return report(process, facts, *waits).await,
         Sent::Called(response) => response,
     };
     process
@@ -79,19 +72,28 @@ pub async fn apply<W: Writer>(
         // The response was lost. The next reading shows whether the change has arrived.
         Answer::Unknown => Ok(Next::After(settings.watch)),
         Answer::NotCarriedOut { why, .. } => {
-            let refused = report_refusal(&facts_before_call(), &why, settings);
+            let refused =
+                report_refusal(&before_call(facts, status_before.as_ref()), &why, settings);
             report(process, facts, refused).await
         }
     }
+}
+
+/// Returns the facts with the status from before the record of the call. If the machine does not get
+/// the change, its report builds on these facts, and so removes the record again.
+fn before_call(facts: &Facts, status: Option<&TalosMachineStatus>) -> Box<Facts> {
+    let mut before = Box::new(facts.clone());
+    before.machine.status = status.cloned();
+    before
 }
 
 /// The result of [`send`].
 enum Sent {
     /// Nothing was stored or sent, because the objects or the status have changed since the decision.
     Outdated,
-    /// Nothing was sent, because the operation with this name has begun on another control plane.
-    /// The change is already recorded in the status.
-    BlockedByOperation(String),
+    /// Nothing was sent, because an operation has begun on another machine. The change is already
+    /// recorded in the status, and this report removes it.
+    GaveWay(Box<Report>),
     /// The configuration was sent.
     Called(Response),
 }
@@ -101,6 +103,7 @@ async fn send<W: Writer>(
     process: &W,
     facts: &mut Facts,
     plan: &mut ApplyPlan<W::Running>,
+    status_before: Option<&TalosMachineStatus>,
 ) -> anyhow::Result<Sent> {
     if plan.checks_cluster && !are_objects_current(process, facts).await? {
         return Ok(Sent::Outdated);
@@ -117,18 +120,43 @@ async fn send<W: Writer>(
         // it since.
         return Ok(Sent::Outdated);
     }
-    // A change and an operation each write their own status first, and then read the other's
-    // [one-control-plane-at-a-time]. So an operation that began earlier is found here, and one that
-    // begins after this read sees the recorded change and waits.
-    if plan.gives_way && !facts.others.control_planes.is_empty() {
-        let operation = process
-            .live_operation_on(cluster_of(&facts.machine), &facts.others.control_planes)
-            .await?;
-        if let Some(operation) = operation {
-            return Ok(Sent::BlockedByOperation(operation));
-        }
+    if let Some(waits) = give_way(process, facts, plan, status_before).await? {
+        return Ok(Sent::GaveWay(Box::new(waits)));
     }
     Ok(Sent::Called(process.send(plan).await))
+}
+
+/// Returns the report of a change that gives way to an operation. That operation has another control
+/// plane in progress [one-control-plane-at-a-time], or reboots a machine into the same change
+/// [one-test-at-a-time].
+///
+/// A change and an operation each write their own status first, and then read the other's. So an
+/// operation that began earlier is found here, and one that begins after this read sees the recorded
+/// change and waits.
+async fn give_way<W: Writer>(
+    process: &W,
+    facts: &Facts,
+    plan: &ApplyPlan<W::Running>,
+    status_before: Option<&TalosMachineStatus>,
+) -> anyhow::Result<Option<Report>> {
+    let checks_control_planes = plan.gives_way && !facts.others.control_planes.is_empty();
+    if !checks_control_planes && !plan.checks_reboots {
+        return Ok(None);
+    }
+    let operations = process.live_operations(cluster_of(&facts.machine)).await?;
+    let mut before = before_call(facts, status_before);
+    if checks_control_planes
+        && let Some(operation) = operation_on(&facts.others.control_planes, &operations)
+    {
+        return Ok(Some(report_operation(
+            &before,
+            &operation,
+            process.settings(),
+        )));
+    }
+    let live = Live::read(process, &facts.machine, Some(operations)).await?;
+    others::refresh(process, &mut before, &live);
+    Ok(report_gate(&before, process.settings()))
 }
 
 /// Whether the API server has another record of a staged configuration than the store.

@@ -1,13 +1,13 @@
 //! Carries out the plan for a machine, unless the stores show that it is outdated.
 
+use super::apply;
+use super::others::{self, Live};
 use super::process::{Process, cluster_of};
 use super::report::report;
 use super::writer::Writer;
-use super::{apply, stored};
 use crate::Next;
 use crate::common::status::spec_changed;
-use crate::machines::change::gate;
-use crate::machines::{Facts, Plan};
+use crate::machines::{Facts, Plan, is_held_by_gate};
 use crate::operations::holds_configurations;
 use kube::ResourceExt as _;
 
@@ -17,7 +17,17 @@ pub async fn carry_out<W: Writer>(
     facts: &mut Facts,
     plan: Plan<W::Maintenance, W::Running>,
 ) -> anyhow::Result<Next> {
-    if matches!(plan, Plan::Apply(_) | Plan::Configure(_)) && is_outdated(process, facts) {
+    let is_outdated = match &plan {
+        Plan::Apply(_) => is_outdated(process, facts, &Live::default()),
+        // No rollout orders a first configuration, and it records no parts that others could see.
+        Plan::Configure(_) => {
+            let live = Live::read(process, &facts.machine, None).await?;
+            is_outdated(process, facts, &live)
+                || others::has_unrecorded_trial(process, &facts.machine)
+        }
+        Plan::Report(_) | Plan::Bootstrap(_) | Plan::Confirm(_) => false,
+    };
+    if is_outdated {
         return Ok(Next::After(process.settings().watch));
     }
     match plan {
@@ -35,10 +45,10 @@ pub async fn carry_out<W: Writer>(
 }
 
 /// Whether the decision became outdated while the machine was read. That happens if the machine or
-/// its cluster was edited or deleted, for example to pause it, or if the same change has failed on
-/// another machine. Refreshes `facts.others.unsettled` for the latter check.
-fn is_outdated(process: &impl Process, facts: &mut Facts) -> bool {
-    facts.others.unsettled = stored::unsettled(process, &facts.machine);
+/// its cluster was edited or deleted, for example to pause it, or if another machine has begun to
+/// test the same change, or has failed with it. Refreshes `facts.others` for the latter check.
+fn is_outdated(process: &impl Process, facts: &mut Facts, live: &Live) -> bool {
+    others::refresh(process, facts, live);
     let machine = process.machine(&facts.machine.name_any());
     let cluster = process.cluster(cluster_of(&facts.machine));
     let (Some(machine), Some(cluster), Ok(cluster_before)) = (machine, cluster, &facts.cluster)
@@ -47,7 +57,7 @@ fn is_outdated(process: &impl Process, facts: &mut Facts) -> bool {
     };
     spec_changed(&facts.machine, machine.object())
         || spec_changed(cluster_before, cluster.object())
-        || gate::is_held(facts, process.settings())
+        || is_held_by_gate(facts, process.settings())
 }
 
 /// Whether an upgrade has begun since the machine was read. The planned configuration was rendered

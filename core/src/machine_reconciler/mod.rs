@@ -9,6 +9,7 @@ mod compare;
 mod execute;
 mod gather;
 mod memory;
+mod others;
 mod process;
 mod reader;
 mod report;

@@ -39,9 +39,9 @@ pub trait Process: Sync {
     /// Returns the control planes of a cluster.
     fn control_planes(&self, cluster: &str) -> Vec<Stored>;
 
-    /// Returns the machines of a cluster whose change has failed or is being tried. The gate checks
+    /// Returns the machines of a cluster whose change has failed or is being tested. The gate checks
     /// every other change against them.
-    fn unsettled(&self, cluster: &str) -> Vec<Stored>;
+    fn concerning_others(&self, cluster: &str) -> Vec<Stored>;
 
     /// Returns the machines that may share a UUID, a host name or an address with `machine`.
     fn rivals(&self, machine: &TalosMachine) -> Vec<Stored>;

@@ -8,14 +8,14 @@ use crate::config::links::{Links, Network};
 use crate::last_change::Content;
 use crate::machines::{
     Comparison, Connection, ControllerLog, DryRun, Evidence, Facts, FirstRender, Leader,
-    NameServers, Reading, Servers, Stored,
+    NameServers, Reading, Servers,
 };
 use crate::talos::calls::ReadFailure;
 use crate::talos::controllers::Subnets;
 use crate::talos::health::Health;
 use crate::talos::volumes::Volumes;
 use async_trait::async_trait;
-use ichor_crds::{NodeAddress, TalosCluster, TalosMachine};
+use ichor_crds::{NodeAddress, TalosCluster, TalosMachine, TalosOperation};
 use std::net::IpAddr;
 
 /// The connection on which a machine was read.
@@ -166,13 +166,8 @@ pub trait Reader: Process {
     /// Reads a cluster from the API server.
     async fn live_cluster(&self, name: &str) -> anyhow::Result<Option<Parsed<TalosCluster>>>;
 
-    /// Asks the API server for the name of an operation that is working on one of these control
-    /// planes.
-    async fn live_operation_on(
-        &self,
-        cluster: &str,
-        control_planes: &[Stored],
-    ) -> anyhow::Result<Option<String>>;
+    /// Reads the unfinished operations of a cluster from the API server.
+    async fn live_operations(&self, cluster: &str) -> anyhow::Result<Vec<TalosOperation>>;
 
     /// Whether the stores have the patches and storages that the API server has, and Ichor's
     /// namespace is not being deleted.

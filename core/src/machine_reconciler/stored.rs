@@ -1,6 +1,7 @@
 //! Collects what the stores know about a machine.
 
 use super::memory::Timer;
+use super::others::{self, Live};
 use super::process::{Process, cluster_of};
 use super::timers::{age, run_try_timer};
 use crate::MachineExt as _;
@@ -70,7 +71,7 @@ pub fn facts(process: &impl Process, machine: &TalosMachine) -> Facts {
             .any(|operation| awaits_endpoint(operation) == Some(&name)),
         operation_beside: operation_on(&control_planes, operations().map(|operation| &**operation)),
     };
-    Facts {
+    let mut facts = Facts {
         now,
         machine: machine.clone(),
         cluster: Err(ReadFailure::new(
@@ -81,7 +82,7 @@ pub fn facts(process: &impl Process, machine: &TalosMachine) -> Facts {
         others: Others {
             rivals: approved_others(process.rivals(machine), machine),
             control_planes,
-            unsettled: unsettled(process, machine),
+            ..Others::default()
         },
         requests,
         leader: Leader::default(),
@@ -91,12 +92,9 @@ pub fn facts(process: &impl Process, machine: &TalosMachine) -> Facts {
         upkeep: None,
         trial: Trial::default(),
         ages,
-    }
-}
-
-/// Returns the other approved machines of the cluster whose change has failed or is being tried.
-pub fn unsettled(process: &impl Process, machine: &TalosMachine) -> Vec<Stored> {
-    approved_others(process.unsettled(cluster_of(machine)), machine)
+    };
+    others::refresh(process, &mut facts, &Live::default());
+    facts
 }
 
 fn approved_others(mut found: Vec<Stored>, machine: &TalosMachine) -> Vec<Stored> {

@@ -66,10 +66,12 @@ pub use status::{ONLY_WATCHED, first_status, notices};
 pub(crate) use upkeep::expected;
 pub use upkeep::{
     ApplyPlan, Change, ConfirmPlan, Intent, Rank, Rollout, Turn, converged, holds_endpoint,
-    may_uncordon, needs_addresses, needs_comparison, needs_dry_run, needs_staged, node_settings,
-    report_node_failure, report_operation, report_refusal, report_turn, report_wait,
+    is_held_by_gate, may_uncordon, needs_addresses, needs_comparison, needs_dry_run, needs_staged,
+    node_settings, report_gate, report_node_failure, report_operation, report_refusal, report_turn,
+    report_wait,
 };
 
+use change::testing::TestLimits;
 use std::time::Duration;
 
 /// The intervals and timeouts of the machine reconciler.
@@ -96,4 +98,14 @@ pub struct Settings {
     pub api_try_timeout: Duration,
     /// Time that Talos gets to change the network before a new connection proves anything.
     pub try_delay: Duration,
+}
+
+impl Settings {
+    /// Returns the time limits of a test [one-test-at-a-time].
+    pub fn test_limits(&self) -> TestLimits {
+        TestLimits {
+            settle: self.settle,
+            overdue: self.overdue,
+        }
+    }
 }

@@ -3,13 +3,14 @@
 use super::conflicts::{awaits_endpoint, holds_configurations, is_over, may_act_on};
 use super::entry_flag;
 use super::kinds::{Kind, NodeAction, Request};
+use super::queue::waiting_reason;
 use super::reboot_policy::is_policy_reboot;
 use crate::last_change::trial_record;
 use crate::machines::Actor;
 use crate::reclaim::CompetingReclaim;
 use crate::talos::calls::Method;
-use crate::{HasConditions as _, MachineExt as _, OperationExt as _, Parsed};
-use ichor_crds::conditions::{WAITING, machine::CHANGE_PENDING};
+use crate::{MachineExt as _, OperationExt as _, Parsed};
+use ichor_crds::conditions::machine::CHANGE_PENDING;
 use ichor_crds::{
     MachineOperationPhase, MachineOperationStatus, MachineReclaim, TalosMachine, TalosOperation,
 };
@@ -66,9 +67,7 @@ pub fn actor<'a>(
 /// operation leaves the machine open for a revert, so that it does not boot a change that the user
 /// has taken back [trial-before-stop].
 fn awaits_trial(operation: &TalosOperation, machine: &TalosMachine) -> bool {
-    let is_waiting = operation
-        .condition(WAITING)
-        .is_some_and(|waiting| waiting.reason == CHANGE_PENDING);
+    let is_waiting = waiting_reason(operation) == Some(CHANGE_PENDING);
     let has_begun = operation.entries().iter().any(|entry| {
         entry.name == machine.name_any() && entry.phase != MachineOperationPhase::Pending
     });

@@ -11,7 +11,7 @@ use super::conflicts::is_over;
 use super::kinds::Request;
 use super::preflight::is_held;
 use super::status::has_blocked_drain;
-use super::steps::verdict::awaits_verdict;
+use super::steps::verdict::may_still_fail;
 use super::steps::{Task, Wait};
 use crate::machines::Stored;
 use crate::talos::calls::Method;
@@ -36,15 +36,17 @@ pub fn operation_on<'a>(
     working.map(TalosOperation::name_any).min()
 }
 
-/// Returns the entries in progress for which a change of another control plane has to wait.
+/// Returns the entries in progress for which a change of another machine may have to wait.
 ///
 /// An operation that waits for a person blocks no change. That is safe, because the person's edit
 /// is stored before the operation reads the machines again.
 ///
 /// A blocked drain blocks no change either, because the blocking Pod may need that change. That is
-/// safe, too: the end of the drain is stored first, and a later reconcile reads the other control
-/// planes before it makes the call.
-fn blocking_entries(operation: &TalosOperation) -> impl Iterator<Item = &MachineOperationStatus> {
+/// safe, too: the end of the drain is stored first, and a later reconcile reads the other
+/// machines before it makes the call.
+pub(super) fn blocking_entries(
+    operation: &TalosOperation,
+) -> impl Iterator<Item = &MachineOperationStatus> {
     let is_stopped = is_over(operation)
         || is_held(operation)
         || has_blocked_drain(operation)
@@ -92,7 +94,7 @@ pub fn awaited_change<'a>(
         other.metadata.name != task.machine.metadata.name
             && other.is_approved()
             && other.is_control_plane()
-            && awaits_verdict(other, task)
+            && may_still_fail(other, task)
     });
     let name = changing.map(TalosMachine::label).min()?;
     Some(Wait::new(

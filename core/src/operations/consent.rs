@@ -39,8 +39,8 @@ impl Consent {
     /// Whether a wait with this reason has a time limit.
     ///
     /// A wait for another request has no limit, because that request may take hours. A rollout that
-    /// is held by a failed preflight check has none either: it continues by itself, as it does when
-    /// its maintenance window opens.
+    /// is held by a failed preflight check, or waits for the verdict on a change, has none either: it
+    /// continues by itself, as it does when its maintenance window opens.
     pub(super) fn has_time_limit(self, wait_reason: &str) -> bool {
         match wait_reason {
             // The operation's own pause has no limit, because the person who resumes it consents
@@ -48,7 +48,7 @@ impl Consent {
             // waiting.
             reason::PAUSED => !self.is_paused && (!self.is_rollout || self.has_pending_wipe),
             machine::CLUSTER_SHUTTING_DOWN => self.has_pending_wipe,
-            reason::FINDING_UNCONFIRMED => !self.is_rollout,
+            reason::FINDING_UNCONFIRMED | machine::CHANGE_PENDING => !self.is_rollout,
             reason::COPIED
             | reason::QUEUED
             | reason::PULL_FAILED

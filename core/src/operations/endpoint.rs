@@ -120,12 +120,15 @@ fn is_last_control_plane(cluster: &TalosCluster, departure: Departure<'_>) -> bo
 /// wiped.
 pub(super) fn is_down(machine: &TalosMachine) -> bool {
     let has_fault = ready(machine).is_some_and(|ready| ready.reason != REBOOTING);
-    has_fault && !is_running(machine) && !awaits_verdict(machine) && !has_failed_endpoint(machine)
+    has_fault
+        && !is_running(machine)
+        && !was_ready_before_trial(machine)
+        && !has_failed_endpoint(machine)
 }
 
 /// Whether a machine has a new endpoint that may still be undone or reverted.
 pub(super) fn may_revert_endpoint(machine: &TalosMachine) -> bool {
-    (has_new_endpoint(machine) && awaits_verdict(machine)) || has_failed_endpoint(machine)
+    (has_new_endpoint(machine) && was_ready_before_trial(machine)) || has_failed_endpoint(machine)
 }
 
 /// Whether a machine responds, but has not stayed healthy with a new endpoint.
@@ -142,8 +145,9 @@ fn has_new_endpoint(machine: &TalosMachine) -> bool {
     })
 }
 
-/// Whether a machine that was healthy has got a change, which may still fail or be undone.
-fn awaits_verdict(machine: &TalosMachine) -> bool {
+/// Whether a machine that was healthy has got a change, which may still fail or be undone. This has
+/// no time limit, because it guards a wipe.
+fn was_ready_before_trial(machine: &TalosMachine) -> bool {
     let trial = trial_record(machine);
     match ChangeState::of(machine) {
         ChangeState::Trying => true,

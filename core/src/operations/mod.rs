@@ -8,6 +8,7 @@ pub mod acting;
 mod batch;
 pub mod beside;
 pub mod blocked;
+pub mod boots;
 mod conclude;
 mod conflicts;
 mod consent;

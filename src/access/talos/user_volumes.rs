@@ -6,6 +6,7 @@ use super::description::machine_identity;
 use super::etcd::address;
 use super::failure::ReadError;
 use super::machines::{Machine, Machines};
+use super::volumes::disk_of;
 use crate::access::clusters::Managed;
 use ichor_certs::Role;
 use ichor_core::common::text::remote;
@@ -101,11 +102,3 @@ async fn volumes_and_devices(
     Ok((volumes, devices))
 }
 
-/// Returns the disk of a volume that is a partition, and otherwise the volume's own device.
-fn disk_of(volume: &ichor_talos::Volume) -> &str {
-    if volume.parent.is_empty() {
-        &volume.location
-    } else {
-        &volume.parent
-    }
-}

@@ -155,6 +155,15 @@ fn warning(volume: &Volume) -> Option<String> {
     }
 }
 
+/// Returns the disk of a volume that is a partition, and otherwise the volume's own device.
+pub(super) fn disk_of(volume: &Volume) -> &str {
+    if volume.parent.is_empty() {
+        &volume.location
+    } else {
+        &volume.parent
+    }
+}
+
 /// Lists the volumes that are kept, then the disks with more than wiped volumes. EPHEMERAL may have its own disk.
 fn kept(volumes: &[Volume], disks: &[Disk]) -> Vec<VolumeView> {
     let rest = left(volumes).map(|volume| VolumeView {
@@ -167,9 +176,7 @@ fn kept(volumes: &[Volume], disks: &[Disk]) -> Vec<VolumeView> {
     });
     let mut on_disk: HashMap<&str, Vec<&Volume>> = HashMap::new();
     for volume in volumes {
-        let (parent, location) = (volume.parent.as_str(), volume.location.as_str());
-        let device = if parent.is_empty() { location } else { parent };
-        on_disk.entry(device).or_default().push(volume);
+        on_disk.entry(disk_of(volume)).or_default().push(volume);
     }
     // A machine may report many disks and volumes, so the volumes of a device are only read once.
     let wiped = on_disk

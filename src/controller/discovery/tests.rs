@@ -9,6 +9,7 @@ use crate::runtime::supervisor::Supervisor;
 use crate::runtime::test_api_server::TestApiServer;
 use clap::Parser;
 use http::{Method, Request, Response, StatusCode};
+use ichor_core::machines::change::testing::TestLimits;
 use ichor_simulator::{Fleet, FleetSpec, NodeHandle, NodeSpec, Subnet};
 use kube::Client;
 use kube::client::Body;
@@ -260,7 +261,10 @@ fn leader(server: &Server, supervisor: &mut Supervisor) -> Context {
         settings,
         None,
         "claims".into(),
-        Duration::ZERO,
+        TestLimits {
+            settle: Duration::ZERO,
+            ..TestLimits::DEFAULT
+        },
         Duration::ZERO,
     ));
     let args = Args {

@@ -1,6 +1,7 @@
 //! The flags of the machine reconciler.
 
 use crate::runtime::duration;
+use ichor_core::machines::change::testing::TestLimits;
 use std::time::Duration;
 
 /// The flags of the machine reconciler.
@@ -28,7 +29,7 @@ pub struct MachineArgs {
     /// Time after which you have to restart a machine that stays in maintenance mode although its configuration was sent.
     #[arg(long, value_name = "DURATION", default_value = "2m", value_parser = duration::parse)]
     pub machine_observe_timeout: Duration,
-    /// Time after which a control plane that has not joined its cluster no longer delays the next one.
+    /// Time after which a machine no longer delays others if it has not joined its cluster, or has no verdict on its change.
     #[arg(long, value_name = "DURATION", default_value = "30m", value_parser = duration::parse)]
     pub machine_overdue: Duration,
     /// Time after which the bootstrap of a cluster counts as lost if etcd does not run.
@@ -46,4 +47,32 @@ pub struct MachineArgs {
     /// Maximum number of machines that are checked at the same time. Each may need seconds if it does not respond.
     #[arg(long, value_name = "NUMBER", default_value_t = 128, value_parser = clap::value_parser!(u16).range(1..=1024))]
     pub machine_concurrency: u16,
+}
+
+impl MachineArgs {
+    /// Returns the time limits for a machine that tests a change.
+    pub fn test_limits(&self) -> TestLimits {
+        TestLimits {
+            settle: self.machine_settle_time,
+            overdue: self.machine_overdue,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use clap::Parser;
+
+    #[derive(Parser)]
+    struct Line {
+        #[command(flatten)]
+        args: MachineArgs,
+    }
+
+    #[test]
+    fn a_plan_assumes_the_default_limits_of_a_test() {
+        let args = Line::parse_from(["controller"]).args;
+        assert_eq!(args.test_limits(), TestLimits::DEFAULT);
+    }
 }

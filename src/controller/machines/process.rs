@@ -55,7 +55,7 @@ impl Process for Context {
         self.machines.find(&Key::ControlPlane(cluster.to_owned()))
     }
 
-    fn unsettled(&self, cluster: &str) -> Vec<Stored> {
+    fn concerning_others(&self, cluster: &str) -> Vec<Stored> {
         self.machines.find(&Key::Unsettled(cluster.to_owned()))
     }
 

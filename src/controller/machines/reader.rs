@@ -13,13 +13,13 @@ use ichor_core::config::links::{Links, Network};
 use ichor_core::last_change::Content;
 use ichor_core::machine_reconciler::{Compared, FirstConfiguration, Reader, Unread, uid};
 use ichor_core::machines::{
-    ControllerLog, DryRun, Evidence, Facts, Leader, NameServers, Reading, Servers, Stored,
+    ControllerLog, DryRun, Evidence, Facts, Leader, NameServers, Reading, Servers,
 };
-use ichor_core::operations::beside::operation_on;
+use ichor_core::operations::is_over;
 use ichor_core::talos::controllers::Subnets;
 use ichor_core::talos::health::Health;
 use ichor_core::talos::volumes::Volumes;
-use ichor_crds::{NodeAddress, TalosCluster, TalosMachine};
+use ichor_crds::{NodeAddress, TalosCluster, TalosMachine, TalosOperation};
 use std::net::IpAddr;
 
 #[async_trait]
@@ -202,16 +202,12 @@ impl Reader for Context {
         Ok(self.clusters_live.get_opt(name).await?)
     }
 
-    async fn live_operation_on(
-        &self,
-        cluster: &str,
-        control_planes: &[Stored],
-    ) -> anyhow::Result<Option<String>> {
+    async fn live_operations(&self, cluster: &str) -> anyhow::Result<Vec<TalosOperation>> {
         let selector = format!("spec.clusterRef.name={cluster}");
-        let found = live::list(&self.operations_live, Some(&selector), |operation| {
-            operation_on(control_planes, [&*operation])
+        let unfinished = live::list(&self.operations_live, Some(&selector), |operation| {
+            (!is_over(&operation)).then(|| TalosOperation::clone(&operation))
         });
-        Ok(found.await?.into_iter().min())
+        Ok(unfinished.await?)
     }
 
     async fn are_sources_current(&self, cluster: &str) -> anyhow::Result<bool> {

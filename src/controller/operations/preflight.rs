@@ -2,14 +2,16 @@
 //! the checks need, and `ichor_core::operations::preflight` decides.
 
 use super::context::Context;
-use crate::kit::Key;
+use crate::kit::{Key, live};
 use futures::future::join_all;
 use ichor_core::MachineExt as _;
+use ichor_core::machines::change::gate::concerns_others;
+use ichor_core::machines::change::testing::OpenTest;
 use ichor_core::operations::preflight::{self, Facts, Reading, Readings, RunningEndpoint};
-use ichor_core::operations::steps::{StepError, Task};
-use ichor_core::operations::{Halt, Kind, OperationFacts, Procedure, Report, halted};
+use ichor_core::operations::steps::{StepError, Task, Wait};
+use ichor_core::operations::{Halt, Kind, OperationFacts, Procedure, Report, boots, halted};
 use ichor_core::talos::controllers::NextBoot;
-use ichor_crds::TalosMachine;
+use ichor_crds::{TalosMachine, TalosOperation};
 use kube::ResourceExt as _;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -35,7 +37,7 @@ pub async fn check(
         .iter()
         .any(|task| task.wipes() && task.machine.is_control_plane());
     // The operation has read only its own machines, but the checks need others too. They always
-    // need the unsettled machines, because a configuration change may have failed on one of them.
+    // need the machines that test a configuration change, or on which one has failed.
     // Before a control plane is wiped, they need all machines, because any machine may use that
     // control plane as its cluster endpoint.
     let others = if wipes_control_plane {
@@ -51,7 +53,10 @@ pub async fn check(
         plan: &Procedure::of_tasks(cluster, tasks),
         now: operation_facts.now,
     };
-    let mut readings = Readings::default();
+    let mut readings = Readings {
+        tests: open_tests(context, operation_facts, &machines),
+        ..Readings::default()
+    };
     if !facts.drains().is_empty() {
         let machines = &context.services.machines;
         let name = &operation_facts.operation.spec.cluster_ref.name;
@@ -97,6 +102,54 @@ pub async fn check(
     }
     let findings = preflight::findings(&facts, &readings);
     preflight::hold(operation_facts, &findings, &context.settings)
+}
+
+/// Returns the waits of the tasks that must not boot their staged change yet, by the name of the
+/// machine [one-test-at-a-time].
+pub async fn waits_before_reboot(
+    context: &Context,
+    facts: &OperationFacts,
+    tasks: &[Task],
+) -> Result<BTreeMap<String, Wait>, kube::Error> {
+    let due: Vec<&Task> = tasks
+        .iter()
+        .filter(|task| preflight::is_about_to_boot_change(task))
+        .collect();
+    let waits_with = |machines: &[TalosMachine]| -> BTreeMap<String, Wait> {
+        let tests = open_tests(context, facts, machines);
+        due.iter()
+            .filter_map(|task| {
+                let wait = preflight::wait_before_reboot(facts, task, machines, &tests)?;
+                Some((task.machine.name_any(), wait))
+            })
+            .collect()
+    };
+    // A cluster may have thousands of machines, so they are listed only if a call is about to be made.
+    let cluster = &facts.operation.spec.cluster_ref.name;
+    let key = Key::Unsettled(cluster.clone());
+    let cached = waits_with(&with_other_machines(context, &facts.machines, &key));
+    if cached.len() == due.len() {
+        return Ok(cached);
+    }
+    let selector = format!("spec.clusterRef.name={cluster}");
+    let machines = live::list(&context.machines_live, Some(&selector), |machine| {
+        concerns_others(&machine).then(|| TalosMachine::clone(&machine))
+    });
+    Ok(waits_with(&machines.await?))
+}
+
+/// Returns what these machines are testing.
+fn open_tests(context: &Context, facts: &OperationFacts, machines: &[TalosMachine]) -> Vec<OpenTest> {
+    let own = &facts.operation;
+    let stored = context.store.all();
+    let operations: Vec<&TalosOperation> = stored
+        .iter()
+        .map(|operation| operation.object())
+        .filter(|other| other.spec.cluster_ref == own.spec.cluster_ref)
+        .filter(|other| other.metadata.name != own.metadata.name)
+        .chain([own])
+        .collect();
+    boots::open_tests(machines, &operations, facts.now, context.services.test_limits)
 }
 
 /// Returns the machines in `own`, followed by the other cached machines that match `key`.

@@ -27,6 +27,7 @@ use ichor_core::operations::{
 use ichor_core::{OperationExt as _, Parsed};
 use ichor_crds::{MachineOperationPhase, TalosOperation};
 use kube::ResourceExt as _;
+use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
@@ -66,7 +67,8 @@ pub async fn step(context: &Context, facts: &mut OperationFacts) -> anyhow::Resu
         Err(error) => Err(error.into_halt()?),
     };
     taints::await_first_attempt(&context.services, facts, &tasks).await;
-    let progress = run_steps(context, &facts.operation, tasks, &lock).await?;
+    let waits = Box::pin(preflight::waits_before_reboot(context, facts, &tasks)).await?;
+    let progress = run_steps(context, &facts.operation, tasks, &waits, &lock).await?;
     facts.now = clock::now();
     let plan = match conclude(facts, progress, settings) {
         Plan::Report(report) => return Ok(*report),
@@ -208,14 +210,18 @@ async fn acquire_lock(
 
 /// Runs the steps of all tasks concurrently. Once a step is ready to send a call, the other steps
 /// have [`SLOW_STEP_TIMEOUT`] to finish. A step that takes longer is dropped, and runs again in a
-/// later reconcile.
+/// later reconcile. A task with an entry in `waits` only reports that wait.
 async fn run_steps(
     context: &Context,
     operation: &TalosOperation,
     tasks: Vec<Task>,
+    waits: &BTreeMap<String, Wait>,
     lock: &LockResult,
 ) -> anyhow::Result<Vec<Progress<Fresh>>> {
     let step = |mut task: Task| async move {
+        if let Some(wait) = waits.get(&task.entry.name) {
+            return Ok(task.halted(Halt::Wait(wait.clone())));
+        }
         let lock = match lock {
             Err(halt) if task.lock() == Lock::Required => return Ok(task.halted(halt.clone())),
             lock => lock.as_ref().ok().and_then(Option::as_ref),

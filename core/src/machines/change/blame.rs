@@ -47,9 +47,7 @@ pub(super) fn is_blamed(last: &LastChange, seen: &Observation<'_>) -> bool {
     if seen.is_left_off && !was_ready && last.state() != ChangeState::Staged {
         return last.has_verdict() || fell_sick_before_power_off(change, seen);
     }
-    let is_new_fault = change
-        .recorded_at
-        .is_none_or(|recorded_at| seen.unhealthy_since >= recorded_at);
+    let is_new_fault = change.may_explain_fault_since(seen.unhealthy_since);
     let has_stopped = match response {
         None => (trial.is_some() && !seen.is_stopping) || last.was_staged(),
         Some(response) => last.was_staged() && !response.is_up,

@@ -1,23 +1,23 @@
-//! The gate keeps a change that has failed on one machine from all other machines [one-gate].
+//! The gate keeps a change from all other machines while one machine tests it
+//! [one-test-at-a-time], and after it has failed [one-gate].
 //!
-//! Updates, first configurations and reboots all pass through `find_blocker`. Its result, a
-//! [`Blocker`], names the failed change that is in the way. An operation uses the blocker directly.
-//! For the reconcile of a machine, the blocker becomes a `Hold`, which adds the remedy and makes
-//! the machine wait with the condition `Ready` false.
+//! For a failed change, updates, first configurations and reboots all pass through `find_blocker`.
+//! Its result, a [`Blocker`], names the change that is in the way. An operation uses the blocker
+//! directly. For the reconcile of a machine, the blocker becomes a `Hold`, which adds the remedy and
+//! makes the machine wait with the condition `Ready` false. `test_hold` does the same for a test.
 
 use super::contact::{Arrival, Contact, arrival};
 use super::reboot::{next_hash, recorded_staged_hash};
+use super::testing::{OpenTest, Phase};
 use super::text::{REVERT, describe, try_again};
 use super::tries::{running_hash, try_again_of_try};
-use super::verdict::{
-    awaits_verdict, has_fallen_sick_in_boot, has_staged_edit, is_broken, judged_state,
-};
+use super::verdict::{has_staged_edit, is_broken, judged_state};
 use crate::MachineExt as _;
 use crate::config::configuration::{Rendered, Update};
 use crate::last_change::{
-    ChangeState, Content, Failure, LastChange, Release, Stated, Verdict, failed_patches,
-    has_failed_try, inherited_trial, is_staged_on, may_have_inherited_change, staged_hash,
-    try_record, unproven_content,
+    ChangeState, Content, Failure, LastChange, Release, Stated, failed_patches, has_failed_try,
+    inherited_trial, is_staged_on, may_have_inherited_change, staged_hash, try_record,
+    unproven_content,
 };
 use crate::machines::hold::Hold;
 use crate::machines::{Comparison, Facts, Settings};
@@ -26,7 +26,7 @@ use crate::talos::membership::{
 };
 use ichor_crds::conditions::machine as reason;
 use ichor_crds::{RiskyChange, TalosMachine, TalosMachineStatus};
-use ichor_machineconfig::{Effect, effect};
+use ichor_machineconfig::Effect;
 
 /// How a machine would get a configuration.
 enum Delivery<'a> {
@@ -52,31 +52,42 @@ pub struct Blocker {
 /// Whether a machine's last change can hold other machines. The store keeps an index of these few
 /// machines, because a cluster may have thousands.
 pub fn concerns_others(machine: &TalosMachine) -> bool {
-    let last = LastChange::of(machine);
-    last.state().is_judged()
-        || is_retrying(&last)
-        || has_fallen_sick_in_boot(machine)
+    is_unsettled(machine) || Phase::in_status(machine).is_some()
+}
+
+/// Whether a machine's last change has failed, is suspect, or is in try mode. An edit of such a
+/// change counts as its revert or correction on all machines. An ordinary test is not enough for
+/// that, or each edit during a trial could skip the order of the rollout.
+pub fn is_unsettled(machine: &TalosMachine) -> bool {
+    ChangeState::of(machine).is_judged()
+        || Phase::in_status(machine).is_some_and(Phase::is_suspect)
         || try_record(machine).is_some()
         || failed_inherited_trial(machine).is_some()
 }
 
-/// Whether the gate holds the configuration that a machine would get now.
-pub fn is_held(facts: &Facts, settings: &Settings) -> bool {
-    update_hold(facts, settings)
-        .or_else(|| first_configuration_hold(facts, settings))
-        .is_some()
-}
-
-/// Holds an update that has a part of a change that has failed on another machine. This applies
-/// before the update is applied, tried or staged, and before the reboot policy may act on it.
+/// Holds an update that has a part of a change that another machine tests, or that has failed
+/// there. This applies before the update is applied, tried or staged, and before the reboot policy
+/// may act on it. `restores_cluster` says that the other machines may need this update to recover.
 ///
 /// A machine that its own change has broken is not held, because any edit may be its repair.
-pub(crate) fn update_hold(facts: &Facts, settings: &Settings) -> Option<Hold> {
-    let update = facts.update()?;
-    let delivery = Delivery::Update(update, &facts.upkeep.as_ref()?.objects);
+pub(crate) fn update_hold(
+    facts: &Facts,
+    restores_cluster: bool,
+    settings: &Settings,
+) -> Option<Hold> {
+    let upkeep = facts.upkeep.as_ref()?;
+    let update = upkeep.update()?;
+    let delivery = Delivery::Update(update, &upkeep.objects);
     let others = unsettled_others(facts).filter(|other| !cannot_try_again(other, facts));
-    let blocker = find_blocker(&facts.machine, &delivery, others)
-        .or_else(|| pending_verdict_blocker(facts, &delivery))?;
+    let hold = find_blocker(&facts.machine, &delivery, others)
+        .map(|blocker| hold_for(facts, blocker, settings))
+        .or_else(|| {
+            let has_part = |test: &OpenTest| {
+                test.content.is_newly_delivered_by(update)
+                    && waits_in_phase(facts, update, test.phase, restores_cluster)
+            };
+            test_hold(facts, has_part, settings)
+        })?;
     // A machine that was repaired by hand looks broken until it has recovered. It must be held
     // nevertheless, or it would get its own failed change back, or that of another machine.
     let was_repaired = ChangeState::of(&facts.machine).is_judged()
@@ -85,8 +96,53 @@ pub(crate) fn update_hold(facts: &Facts, settings: &Settings) -> Option<Hold> {
             .is_some_and(|failed| would_resend(&failed, update) || runs_no_part(&failed, update));
     // A single failed read can make a machine look broken, so its status must say so, too.
     let was_healthy = health(&facts.machine).is_some_and(|healthy| healthy.status == "True");
-    (was_repaired || was_healthy || has_lost_staged(facts) || !is_broken(facts))
-        .then(|| hold_for(facts, blocker, settings))
+    (was_repaired || was_healthy || has_lost_staged(facts) || !is_broken(facts)).then_some(hold)
+}
+
+/// Whether an update waits for another machine that tests one of its parts in this phase.
+fn waits_in_phase(facts: &Facts, update: &Update, phase: Phase, restores_cluster: bool) -> bool {
+    // The reboot waits by itself. A hold would change the statuses of all machines at each reboot of
+    // a rollout.
+    if staged_hash(&facts.machine) == Some(update.rendered.hash()) {
+        return false;
+    }
+    if facts
+        .upkeep
+        .iter()
+        .any(|upkeep| upkeep.effect() == Effect::Reboot)
+    {
+        return phase.is_suspect();
+    }
+    // The revert of an unproven change returns the machine to what has worked on it.
+    let is_revert =
+        unproven_content(&facts.machine).is_some_and(|own| own.followed_by(update).is_empty());
+    !phase.is_in_rollout() && !restores_cluster && !is_revert
+}
+
+/// Holds the machine while another one has a test that `applies` selects. If several do, the first
+/// by name is reported, so that the message is the same in every reconcile.
+fn test_hold(
+    facts: &Facts,
+    applies: impl Fn(&OpenTest) -> bool,
+    settings: &Settings,
+) -> Option<Hold> {
+    let is_excused = |test: &OpenTest| {
+        unsettled_others(facts).any(|other| {
+            other.metadata.name.as_ref() == Some(&test.machine) && cannot_try_again(other, facts)
+        })
+    };
+    let test = facts
+        .others
+        .tests
+        .iter()
+        .filter(|test| applies(test) && !is_excused(test))
+        .min_by_key(|test| &test.machine)?;
+    let text = format!("{}, so this machine waits", test.describe());
+    Some(Hold::time(
+        reason::CLUSTER_TRANSITIONING,
+        text,
+        settings.recheck,
+    ))
 }
 
 /// Whether `update` would bring back a part of the `failed` change that the objects still declare,
@@ -111,17 +167,28 @@ fn runs_no_part(failed: &Content, update: &Update) -> bool {
     !failed.parts().is_empty() && failed.missing_before(update) == *failed
 }
 
-/// Holds a first configuration that has a part of a failed change. The machine's own last change
-/// counts too, because it may have failed here before a person wiped the machine.
+/// Holds a first configuration that has a part of a failed change, or of one that another machine
+/// tests. The machine's own last change counts too, because it may have failed here before a person
+/// wiped the machine.
 pub(crate) fn first_configuration_hold(facts: &Facts, settings: &Settings) -> Option<Hold> {
     facts.waiting()?;
     let has_failed_here = judged_state(facts, settings).failure().is_some();
     let own = has_failed_here.then_some(&facts.machine);
-    let delivery = Delivery::First(facts.rendered()?);
+    let rendered = facts.rendered()?;
     let others = unsettled_others(facts).filter(|other| !cannot_try_again(other, facts));
-    let blocker = find_blocker(&facts.machine, &delivery, others.chain(own))
-        .or_else(|| pending_verdict_blocker(facts, &delivery))?;
-    Some(hold_for(facts, blocker, settings))
+    if let Some(blocker) = find_blocker(
+        &facts.machine,
+        &Delivery::First(rendered),
+        others.chain(own),
+    ) {
+        return Some(hold_for(facts, blocker, settings));
+    }
+    let has_part = |test: &OpenTest| {
+        let has_same_role = test.role == facts.machine.spec.role;
+        test.content
+            .is_partly_in_first_config(rendered, has_same_role)
+    };
+    test_hold(facts, has_part, settings)
 }
 
 /// Whether a person has accepted the failed try of a machine that cannot repeat it. Either the
@@ -228,13 +295,12 @@ fn find_blocker<'a>(
 ) -> Option<Blocker> {
     let mut others: Vec<_> = others
         .into_iter()
-        .filter(|other| concerns_others(other))
+        .filter(|other| is_unsettled(other))
         .collect();
     others.sort_by_key(|other| &other.metadata.name);
     others.into_iter().find_map(|other| {
         unconfirmed_try_blocker(machine, delivery, other)
             .or_else(|| failed_change_blocker(machine, delivery, other))
-            .or_else(|| retry_blocker(machine, delivery, other))
             .or_else(|| inherited_trial_blocker(delivery, other))
     })
 }
@@ -274,71 +340,6 @@ fn failed_change_blocker(
             other.label()
         ),
         consent: try_again(other),
-    })
-}
-
-/// Whether a machine is on trial with an edit of its failed change.
-fn is_retrying(last: &LastChange) -> bool {
-    last.record.verdict() == Some(&Verdict::Retrying) && last.trial.is_some() && !last.was_staged()
-}
-
-/// Blocks a staged update or a first configuration that has a part of the change that `other` is
-/// retrying. Only the updates that take effect at once wait for that trial in the rollout.
-fn retry_blocker(
-    machine: &TalosMachine,
-    delivery: &Delivery<'_>,
-    other: &TalosMachine,
-) -> Option<Blocker> {
-    let waits = is_retrying(&LastChange::of(other)) && gets_without_trial(machine, delivery, other);
-    waits.then(|| Blocker {
-        reason: reason::CLUSTER_TRANSITIONING,
-        cause: format!(
-            "machine {} has yet to become healthy with the correction of a failed change",
-            other.label()
-        ),
-        consent: None,
-    })
-}
-
-/// Blocks a staged update or a first configuration with a part of a change that another machine has
-/// just booted, and is not healthy with. Failed reads or a further edit can delay that verdict.
-///
-/// A machine that has staged its update already is not held, because that would change the statuses
-/// of all machines at each reboot of a rollout. A rollout waits for the verdict by itself.
-fn pending_verdict_blocker(facts: &Facts, delivery: &Delivery<'_>) -> Option<Blocker> {
-    let machine = &facts.machine;
-    if let Delivery::Update(update, _) = delivery
-        && staged_hash(machine) == Some(update.rendered.hash())
-    {
-        return None;
-    }
-    let name = unsettled_others(facts)
-        .filter(|other| {
-            awaits_verdict(other, facts.now) && gets_without_trial(machine, delivery, other)
-        })
-        .map(TalosMachine::label)
-        .min()?;
-    Some(Blocker {
-        reason: reason::CLUSTER_TRANSITIONING,
-        cause: format!("machine {name} has booted the same change, and has yet to become healthy"),
-        consent: None,
-    })
-}
-
-/// Whether a machine would stage a part of the unproven change of `other`, or be installed with it.
-fn gets_without_trial(
-    machine: &TalosMachine,
-    delivery: &Delivery<'_>,
-    other: &TalosMachine,
-) -> bool {
-    unproven_content(other).is_some_and(|change| match delivery {
-        Delivery::Update(update, _) => {
-            effect(&update.differences) == Effect::Reboot && change.is_newly_delivered_by(update)
-        }
-        Delivery::First(rendered) => {
-            change.is_partly_in_first_config(rendered, machine.spec.role == other.spec.role)
-        }
-        Delivery::Boot(_) => false,
     })
 }
 

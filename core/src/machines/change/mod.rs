@@ -5,7 +5,8 @@
 //! around each call. They decide from an `observation` and its `contact`, and share the questions
 //! in `blame`. `record` and `verdict` call them with the facts of a reconcile.
 //!
-//! - `gate` keeps a failed change from all other machines.
+//! - `gate` keeps a change from all other machines while `testing` finds a machine that tests it,
+//!   and after it has failed.
 //! - `defects` finds what a change has broken on a machine that Talos still reports as ready.
 //! - `commit` waits for the rest of the objects, and `acceptance` for a person's consent.
 //! - `tries` and `reboot` follow a configuration in try mode, and one for the next boot.
@@ -22,6 +23,7 @@ pub(super) mod reboot;
 pub(super) mod record;
 pub(super) mod send;
 pub(super) mod settings;
+pub mod testing;
 pub(super) mod text;
 pub(super) mod tries;
 pub(crate) mod verdict;

@@ -4,68 +4,16 @@ use super::contact::{Arrival, Contact, arrival};
 use super::observation::Observation;
 use super::tries::{is_only_control_plane, is_tried};
 use super::{blame, judge};
-use crate::common::time::elapsed;
 use crate::config::configuration::Update;
 use crate::last_change::{ChangeState, LastChange, staged_hash, unproven_content};
 use crate::machines::{Facts, Settings, Upkeep};
-use crate::talos::membership::{health, is_powered_off, is_silent};
-use ichor_crds::TalosMachine;
 use ichor_machineconfig::Effect;
-use k8s_openapi::jiff::Timestamp;
-use std::time::Duration;
-
-/// Time after which an unhealthy machine that has no verdict on its change is not expected to get one.
-const VERDICT_WAIT: Duration = Duration::from_mins(10);
 
 /// Returns the state that the change has after this reading.
 pub(crate) fn judged_state(facts: &Facts, settings: &Settings) -> ChangeState {
     let last = LastChange::of(&facts.machine);
     let judgement = judge::judge(&last, &Observation::of(facts), facts.trial, settings.settle);
     judgement.transition.state_after(last.state())
-}
-
-/// Whether a machine has just become unhealthy with a staged change that it has booted. Until its
-/// verdict, the gate does not know that change as failed [one-gate].
-pub(crate) fn awaits_verdict(machine: &TalosMachine, now: Timestamp) -> bool {
-    unhealthy_after_boot_since(machine).is_some_and(|since| elapsed(since, now) < VERDICT_WAIT)
-}
-
-/// Whether the change of a machine may be about to fail. The machine runs it and has just become
-/// unhealthy, or has stopped responding and may have booted it.
-pub(crate) fn may_be_failing(machine: &TalosMachine, now: Timestamp) -> bool {
-    let may_run_it = match ChangeState::of(machine) {
-        ChangeState::Settling => true,
-        ChangeState::Staged => is_silent(machine),
-        ChangeState::Settled
-        | ChangeState::Unanswered
-        | ChangeState::Trying
-        | ChangeState::Failed(_)
-        | ChangeState::Released(_) => false,
-    };
-    may_run_it && unhealthy_since(machine).is_some_and(|since| elapsed(since, now) < VERDICT_WAIT)
-}
-
-/// Whether a machine that was healthy when it staged its change has booted it, and is unhealthy.
-pub(super) fn has_fallen_sick_in_boot(machine: &TalosMachine) -> bool {
-    unhealthy_after_boot_since(machine).is_some_and(|since| {
-        let change = LastChange::of(machine).record.change;
-        change.is_some_and(|change| change.recorded_at.is_none_or(|staged| since >= staged))
-    })
-}
-
-/// Returns since when a machine has been unhealthy, if it has booted a staged change that has no
-/// verdict.
-fn unhealthy_after_boot_since(machine: &TalosMachine) -> Option<Timestamp> {
-    let since = unhealthy_since(machine)?;
-    let last = LastChange::of(machine);
-    (last.state() == ChangeState::Settling && last.was_staged()).then_some(since)
-}
-
-/// Returns since when a machine has been unhealthy. A machine that Ichor has powered off does not
-/// count, because it gets no verdict.
-fn unhealthy_since(machine: &TalosMachine) -> Option<Timestamp> {
-    let unhealthy = health(machine).filter(|healthy| healthy.status != "True")?;
-    (!is_powered_off(machine)).then_some(unhealthy.last_transition_time.0)
 }
 
 /// Whether the machine does not respond, or does not work.

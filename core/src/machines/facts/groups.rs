@@ -4,6 +4,7 @@ use super::{ControllerLog, Evidence, NameServers, RebootProgress, Servers, Store
 use crate::config::configuration::Rendered;
 use crate::config::links::Links;
 use crate::git::pruned::Count;
+use crate::machines::change::testing::OpenTest;
 use crate::talos::controllers::Subnets;
 use crate::talos::volumes::Volumes;
 use k8s_openapi::jiff::Timestamp;
@@ -61,6 +62,8 @@ pub struct Others {
     /// The machines of the cluster whose change has failed or is being tried. The gate checks each
     /// change against them.
     pub unsettled: Vec<Stored>,
+    /// The changes that machines of the cluster are testing.
+    pub tests: Vec<OpenTest>,
 }
 
 /// The request that acts on a machine [one-actor-per-machine].

@@ -8,6 +8,7 @@ use crate::config::sections::fingerprint;
 use crate::last_change::Content;
 use crate::last_change::{ChangeState, Failure, Release};
 use crate::machines::change::gate::boot_blocker;
+use crate::machines::change::testing::OpenTest;
 use crate::talos::health::Node;
 use ichor_machineconfig::Config;
 
@@ -47,6 +48,12 @@ pub(super) fn lost(patch: &str) -> TalosMachine {
 pub(super) fn is_held(failed: &TalosMachine, runs: &str, wanted: &str) -> bool {
     let mut facts = member(joined("worker"), runs, wanted);
     facts.others.unsettled = vec![stored(failed.clone())];
+    facts.others.tests = Vec::from_iter(OpenTest::of(
+        failed,
+        None,
+        facts.now,
+        SETTINGS.test_limits(),
+    ));
     outcome(&facts).1 == reason::CLUSTER_TRANSITIONING
 }
 

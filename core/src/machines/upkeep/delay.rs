@@ -1,6 +1,6 @@
 //! Builds the reports for a machine whose planned change cannot be made now.
 
-use super::rules::awaited_operation;
+use super::rules::{awaited_operation, gate_hold};
 use crate::MachineExt as _;
 use crate::last_change::ChangeState;
 use crate::machines::hold::Hold;
@@ -41,6 +41,17 @@ pub fn report_refusal(facts: &Facts, why: &str, settings: &Settings) -> Report {
 pub fn report_operation(facts: &Facts, operation: &str, settings: &Settings) -> Report {
     let hold = awaited_operation(operation, settings);
     report_wait(facts, Wait::new(hold.reason, hold.message), settings)
+}
+
+/// Builds the report for a machine whose update the gate holds; `None` if it does not. The reboot of
+/// another machine may be found only after the record of the change has been stored.
+pub fn report_gate(facts: &Facts, settings: &Settings) -> Option<Report> {
+    let hold = gate_hold(facts, settings)?;
+    Some(report_wait(
+        facts,
+        Wait::new(hold.reason, hold.message),
+        settings,
+    ))
 }
 
 /// Changes the report of a machine whose Node did not get its labels and taints.

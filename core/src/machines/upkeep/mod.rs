@@ -15,11 +15,13 @@ mod rollout;
 mod rules;
 
 pub use confirmation::ConfirmPlan;
-pub use delay::{report_node_failure, report_operation, report_refusal, report_turn, report_wait};
+pub use delay::{
+    report_gate, report_node_failure, report_operation, report_refusal, report_turn, report_wait,
+};
 pub use node::{may_uncordon, node_settings};
 pub use order::{holds_endpoint, needs_addresses};
 pub use plan::{ApplyPlan, Change};
 pub use rollout::{Intent, Rank, Rollout, Turn};
-pub use rules::{converged, needs_comparison, needs_dry_run, needs_staged};
+pub use rules::{converged, is_held_by_gate, needs_comparison, needs_dry_run, needs_staged};
 
 pub(super) use plan::decide;

@@ -47,6 +47,9 @@ pub struct ApplyPlan<C> {
     /// Whether the operations are read after the record is stored, and one on another control plane takes precedence
     /// [one-control-plane-at-a-time].
     pub gives_way: bool,
+    /// Whether the operations are read after the record is stored, and one that reboots another machine into the same change takes
+    /// precedence [one-test-at-a-time].
+    pub checks_reboots: bool,
     /// The configuration.
     pub configuration: Rendered,
     /// Whether the machine must use it only after its next boot.
@@ -68,6 +71,7 @@ impl<C> ApplyPlan<C> {
         let Some(turn) = &self.turn else { return };
         // The others follow a machine that has checked it.
         self.checks_cluster = rollout.is_alone(&turn.machine);
+        self.checks_reboots = rollout.is_alone(&turn.machine);
         // No machine waits for one of the thousands of workers that get a proven change. Only a try needs its record first, and an early check.
         if rollout.is_follower(&turn.machine) && self.timeout.is_none() {
             self.announced = None;
@@ -179,6 +183,7 @@ fn apply<C>(
     Change::Apply(Box::new(ApplyPlan {
         connection: to,
         checks_cluster: true,
+        checks_reboots: false,
         gives_way: gives_way(facts, update, settings),
         configuration: update.rendered.clone(),
         staged: false,
@@ -203,6 +208,7 @@ fn try_out<C>(
     Change::Apply(Box::new(ApplyPlan {
         connection: to,
         checks_cluster: true,
+        checks_reboots: false,
         gives_way: gives_way(facts, update, settings),
         configuration: update.rendered.clone(),
         staged: false,
@@ -232,6 +238,7 @@ fn stage<C>(
     Change::Apply(Box::new(ApplyPlan {
         connection: to,
         checks_cluster: true,
+        checks_reboots: false,
         gives_way: false,
         configuration: update.rendered.clone(),
         staged: true,

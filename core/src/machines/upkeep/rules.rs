@@ -150,7 +150,7 @@ pub(super) const RULES_BEFORE_DRY_RUN: [Rule; 12] = [
     installation,
     acceptance::key_change_hold,
     acceptance::update_hold,
-    |facts, _, settings| gate::update_hold(facts, settings),
+    |facts, _, settings| gate_hold(facts, settings),
     repair_by_hand,
     fault_of_try,
 ];
@@ -227,6 +227,22 @@ fn may_replace_staged(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> bo
     (is_own || obstacle(&[drift_policy, repair_by_hand], facts, upkeep, settings).is_none())
         && !may_have_staged_repair(facts, upkeep)
         && obstacle(&[paused, one_actor], facts, upkeep, settings).is_none()
+}
+
+/// Whether the gate holds the configuration that a machine would get now.
+pub fn is_held_by_gate(facts: &Facts, settings: &Settings) -> bool {
+    gate_hold(facts, settings)
+        .or_else(|| gate::first_configuration_hold(facts, settings))
+        .is_some()
+}
+
+/// Returns the hold of the gate for an update. A repair that the other control planes need does not
+/// wait for their tests, because they could not pass without it.
+pub(super) fn gate_hold(facts: &Facts, settings: &Settings) -> Option<Hold> {
+    let restores_cluster = facts.requests.restore_awaits_endpoint
+        || facts.update()?.risks.opens_to_pods
+        || needs_repair(facts, settings);
+    gate::update_hold(facts, restores_cluster, settings)
 }
 
 /// `NodeDrifted`: "`driftPolicy: warnOnly` asks to be left alone" (record 0060).

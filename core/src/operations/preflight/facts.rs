@@ -9,6 +9,7 @@ use crate::cluster::volumes::guards::Guard;
 use crate::cluster::volumes::{Impact, Wipe};
 use crate::common::version::Minor;
 use crate::config::breaking;
+use crate::machines::change::testing::OpenTest;
 use crate::operations::kinds::{Batch, Kind, Procedure, Request};
 use crate::talos::controllers::NextBoot;
 use crate::talos::membership::node_of;
@@ -66,6 +67,8 @@ pub struct Readings {
     pub next_boots: Reading<BTreeMap<String, Reading<NextBoot>>>,
     /// The endpoints of [`Facts::endpoint_users`], by the name of the machine.
     pub endpoints: Reading<BTreeMap<String, RunningEndpoint>>,
+    /// The changes that machines are testing. They follow from the statuses, so no read can fail.
+    pub tests: Vec<OpenTest>,
 }
 
 /// What a machine says about the endpoint in its configuration.
@@ -95,6 +98,7 @@ impl Default for Readings {
             factory: unread(),
             next_boots: unread(),
             endpoints: unread(),
+            tests: Vec::new(),
         }
     }
 }

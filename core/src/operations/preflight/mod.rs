@@ -5,6 +5,7 @@
 //! The controller runs the same checks for each batch, and [`hold`] stops the batch until a person
 //! has accepted the findings that require it.
 
+mod before_call;
 mod boot;
 mod components;
 mod data;
@@ -20,6 +21,7 @@ mod staged;
 #[cfg(test)]
 mod tests;
 
+pub use before_call::{is_about_to_boot_change, wait_before_reboot};
 pub use components::Components;
 pub use data::{impact_findings, losses, snapshot_findings};
 pub use facts::{Facts, Reading, Readings, RunningEndpoint};
@@ -56,7 +58,7 @@ const CHECKS: [Check; 30] = [
     images::lost_parts,
     boot::failing_controllers,
     staged::failed_changes,
-    staged::failing_changes,
+    staged::tested_changes,
     staged::installed_versions,
     staged::etcd_of_only_control_plane,
     staged::not_yet_staged,

@@ -6,7 +6,7 @@ use crate::config::image::Installer;
 use crate::config::sections;
 use crate::last_change::{ChangeState, LastChange, trial_record, unproven_content};
 use crate::machines::change::gate;
-use crate::machines::change::verdict::may_be_failing;
+use crate::machines::change::testing::{OpenTest, Phase};
 use crate::machines::staged_warning;
 use crate::operations::steps::Step;
 use crate::operations::{Kind, Request};
@@ -14,7 +14,8 @@ use crate::talos::calls::installation_on;
 use crate::talos::membership::ready;
 use crate::{HasConditions as _, MachineExt as _, OperationExt as _};
 use ichor_crds::conditions::{NEEDS_REBOOT, machine as reason};
-use ichor_crds::{Acceptance, MachineOperationPhase, TalosMachine};
+use ichor_crds::{Acceptance, MachineOperationPhase, TalosMachine, TalosOperation};
+use kube::ResourceExt as _;
 
 /// Holds a reboot that would activate a change that has failed on another machine [one-gate]. Only
 /// plans with the step `Reboot` are checked. A shutdown and a restore lack that step, and must
@@ -23,64 +24,78 @@ pub(super) fn failed_changes(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
     let unsettled: Vec<_> = facts
         .machines
         .iter()
-        .filter(|other| gate::concerns_others(other))
+        .filter(|other| gate::is_unsettled(other))
         .collect();
     by_machine(facts.rebooted().filter_map(|machine| {
-        let blocker = gate::boot_blocker(machine, unsettled.iter().copied())?;
-        let text = format!(
-            "a reboot would activate a staged configuration, but {}. Revert or correct the change",
-            blocker.cause
-        );
-        let by_name = || Acceptance::new(Acceptance::TRY_AGAIN, machine.label());
-        let consent = blocker
-            .consent
-            .map_or_else(by_name, |again| again.acceptance());
         Some((
             machine.label(),
-            Finding::warning(text).holding(Hold::UntilAccepted(vec![consent])),
+            failed_change(machine, unsettled.iter().copied())?,
         ))
     }))
 }
 
-/// Lets a rollout wait before it boots a change with which another machine has just become unhealthy
-/// or silent. The gate holds that change only after its verdict, and an operation does not ask the
-/// gate again between the drain and the reboot [one-gate].
-pub(super) fn failing_changes(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
-    if !Kind::of(&facts.operation.spec).is_rollout() {
-        return Vec::new();
-    }
-    // The status of a machine that this operation has just seen healthy may lag behind.
-    let has_passed = |machine: &TalosMachine| {
-        facts.operation.entries().iter().any(|entry| {
-            machine.metadata.name.as_ref() == Some(&entry.name)
-                && entry.phase == MachineOperationPhase::Completed
-                && entry.was_healthy == Some(true)
-        })
-    };
-    let failing: Vec<_> = facts
-        .machines
-        .iter()
-        .filter(|other| may_be_failing(other, facts.now) && !has_passed(other))
-        .filter_map(|other| Some((other, unproven_content(other)?)))
-        .collect();
+/// Does the same for one machine.
+pub(super) fn failed_change<'a>(
+    machine: &TalosMachine,
+    others: impl IntoIterator<Item = &'a TalosMachine>,
+) -> Option<Finding> {
+    let blocker = gate::boot_blocker(machine, others)?;
+    let text = format!(
+        "a reboot would activate a staged configuration, but {}. Revert or correct the change",
+        blocker.cause
+    );
+    let by_name = || Acceptance::new(Acceptance::TRY_AGAIN, machine.label());
+    let consent = blocker
+        .consent
+        .map_or_else(by_name, |again| again.acceptance());
+    Some(Finding::warning(text).holding(Hold::UntilAccepted(vec![consent])))
+}
+
+/// Lets a rollout wait before it boots a part that another machine is testing [one-test-at-a-time].
+/// A person who reboots one machine only gets a warning.
+pub(super) fn tested_changes(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding> {
     by_machine(facts.rebooted().filter_map(|machine| {
-        let last = LastChange::of(machine);
-        let staged = &last.newly_staged()?.content;
-        let name = failing
-            .iter()
-            .filter(|(other, change)| {
-                other.metadata.name != machine.metadata.name && change.overlaps(staged)
-            })
-            .map(|(other, _)| other.label())
-            .min()?;
-        let text = format!(
-            "the reboot waits until machine {name}, which has the same change, is healthy again"
-        );
         Some((
             machine.label(),
-            Finding::warning(text).holding(Hold::UntilChanged),
+            tested_change(facts.operation, machine, &readings.tests)?,
         ))
     }))
+}
+
+/// Does the same for one machine.
+pub(super) fn tested_change(
+    operation: &TalosOperation,
+    machine: &TalosMachine,
+    tests: &[OpenTest],
+) -> Option<Finding> {
+    let last = LastChange::of(machine);
+    let staged = &last.newly_staged()?.content;
+    let cause = tests
+        .iter()
+        .filter(|test| test.content.overlaps(staged) && delays_reboot(operation, machine, test))
+        .min_by_key(|test| &test.machine)?
+        .describe();
+    Some(if Kind::of(&operation.spec).is_rollout() {
+        Finding::warning(format!("the reboot waits, because {cause}")).holding(Hold::UntilChanged)
+    } else {
+        Finding::warning(format!(
+            "the reboot activates a staged configuration, although {cause}. If the change is bad, it breaks both machines"
+        ))
+    })
+}
+
+/// Whether the reboot of a machine has to wait for a test of the same parts.
+fn delays_reboot(operation: &TalosOperation, machine: &TalosMachine, test: &OpenTest) -> bool {
+    let name = machine.name_any();
+    let entry_of = |name: &str| operation.entries().iter().find(|entry| entry.name == name);
+    let has_begun_in_same_batch =
+        entry_of(&name)
+            .zip(entry_of(&test.machine))
+            .is_some_and(|(own, other)| {
+                own.batch == other.batch && other.phase != MachineOperationPhase::Pending
+            });
+    // Two operations must not wait for each other before either has made its call.
+    test.machine != name && test.phase != Phase::BeforeBoot && !has_begun_in_same_batch
 }
 
 /// Warns if a reboot starts a version of Talos that an earlier upgrade has installed, unless this

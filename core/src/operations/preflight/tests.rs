@@ -69,6 +69,7 @@ impl Case {
         facts.operation.spec = spec(request);
         facts.machines = vec![worker("a"), worker("b")];
         let readings = Readings {
+            tests: Vec::new(),
             capacity: Ok(Capacity {
                 healthy: names("a b"),
                 ..Capacity::default()

@@ -9,7 +9,7 @@ use crate::last_change::{
     ChangeState, Content, Release, may_have_inherited_change, reboot_record, unproven_content,
 };
 use crate::machines::change::gate;
-use crate::machines::change::verdict::awaits_verdict;
+use crate::machines::change::testing::is_failing_after_boot;
 use crate::operations::entry_flag;
 use crate::operations::kinds::{MACHINES_MAX, canary, one_at_a_time};
 use crate::operations::steps::{StagedConfiguration, Step, window};
@@ -77,7 +77,7 @@ fn revise(entry: &mut MachineOperationStatus, cluster: &TalosCluster, facts: &Op
         let windows = window::applicable(cluster, &facts.operation.spec);
         let is_closed = window::wait_if_closed(windows, facts.now).is_some();
         // The machine may be due again with its verdict, and should then reboot before all others.
-        if due.is_none() && may_reboot(cluster, machine) && awaits_verdict(machine, facts.now) {
+        if due.is_none() && may_reboot(cluster, machine) && is_failing_after_boot(machine) {
             return;
         }
         if due.is_none() {

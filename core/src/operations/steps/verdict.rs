@@ -3,6 +3,7 @@
 use super::task::Task;
 use crate::common::time::elapsed;
 use crate::last_change::{ChangeState, LastChange, trial_record};
+use crate::machines::change::testing::SETTLES_PER_TRIAL;
 use crate::talos::membership::health;
 use ichor_crds::TalosMachine;
 use k8s_openapi::jiff::Timestamp;
@@ -24,30 +25,31 @@ pub(super) fn would_fail_trial(task: &Task) -> bool {
         ChangeState::of(machine),
         ChangeState::Settling | ChangeState::Unanswered
     );
-    may_run_change && !is_repair && awaits_verdict(machine, task)
+    may_run_change && !is_repair && may_still_fail(machine, task)
 }
 
 fn was_unhealthy_before_change(machine: &TalosMachine) -> bool {
-    let changed_at = LastChange::of(machine)
-        .unproven()
-        .and_then(|change| change.recorded_at);
+    let last = LastChange::of(machine);
     health(machine)
-        .zip(changed_at)
-        .is_some_and(|(healthy, changed_at)| {
-            healthy.status == "False" && healthy.last_transition_time.0 < changed_at
+        .zip(last.unproven())
+        .is_some_and(|(healthy, change)| {
+            healthy.status == "False"
+                && !change.may_explain_fault_since(healthy.last_transition_time.0)
         })
 }
 
-/// Whether the last change of a machine may still turn out to have failed.
+/// Whether the last change of a machine may still turn out to have failed, so that no control plane
+/// should stop meanwhile. Unlike an `OpenTest`, this is about the machine, and not about the parts of
+/// its change. So it also covers a revert, and a worker in a batch.
 ///
 /// If the machine was already unhealthy before the change, the change never gets a verdict. The
 /// wait then ends after three settle times, the duration of a trial.
-pub(in crate::operations) fn awaits_verdict(machine: &TalosMachine, task: &Task) -> bool {
+pub(in crate::operations) fn may_still_fail(machine: &TalosMachine, task: &Task) -> bool {
     let Some(status) = &machine.status else {
         return false;
     };
     let state = ChangeState::of(machine);
-    let trial_duration = 3 * task.limits.settle;
+    let trial_duration = SETTLES_PER_TRIAL * task.limits.settle;
     let is_within = |limit, since: Timestamp| elapsed(since, task.now) < limit;
     match state {
         ChangeState::Failed(_) | ChangeState::Released(_) => false,

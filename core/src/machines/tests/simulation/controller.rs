@@ -13,7 +13,7 @@ use crate::machine_reconciler::{
 };
 use crate::machines::tests::SETTINGS;
 use crate::machines::*;
-use crate::operations::beside::operation_on;
+use crate::operations::is_over;
 use crate::talos::calls::Answer;
 use crate::talos::controllers::Subnets;
 use crate::talos::health::Health;
@@ -123,7 +123,7 @@ impl Process for Controller<'_, '_> {
             .stored(|machine| machine.spec.role == Some(MachineRole::ControlPlane))
     }
 
-    fn unsettled(&self, _: &str) -> Vec<Stored> {
+    fn concerning_others(&self, _: &str) -> Vec<Stored> {
         self.world().stored(change::gate::concerns_others)
     }
 
@@ -335,9 +335,10 @@ impl Reader for Controller<'_, '_> {
         Some(world.wanted(self.index).of_change(role, change))
     }
 
-    async fn live_machine(&self, _: &str) -> anyhow::Result<Option<Parsed<TalosMachine>>> {
+    async fn live_machine(&self, name: &str) -> anyhow::Result<Option<Parsed<TalosMachine>>> {
         let world = self.read_api("live_machine").await?;
-        Ok(Some(Parsed::clone(&world.machines[self.index].object)))
+        let found = world.objects().find(|machine| machine.name_any() == name);
+        Ok(found.cloned().map(Parsed::from))
     }
 
     async fn live_cluster(&self, _: &str) -> anyhow::Result<Option<Parsed<TalosCluster>>> {
@@ -346,16 +347,11 @@ impl Reader for Controller<'_, '_> {
         ))
     }
 
-    async fn live_operation_on(
-        &self,
-        _: &str,
-        control_planes: &[Stored],
-    ) -> anyhow::Result<Option<String>> {
-        let world = self.read_api("live_operation_on").await?;
-        Ok(operation_on(
-            control_planes,
-            world.visible_operations(self.index),
-        ))
+    async fn live_operations(&self, _: &str) -> anyhow::Result<Vec<TalosOperation>> {
+        let world = self.read_api("live_operations").await?;
+        let mut operations = world.visible_operations(self.index).to_vec();
+        operations.retain(|operation| !is_over(operation));
+        Ok(operations)
     }
 
     async fn are_sources_current(&self, _: &str) -> anyhow::Result<bool> {

@@ -1,5 +1,6 @@
 //! Runs the reboot policy and an upgrade in the simulation.
 
+use super::controller;
 use super::schedule::Work;
 use super::spread::Way;
 use super::world::{Machine, World};
@@ -8,13 +9,14 @@ use crate::cluster::drain::Drain;
 use crate::cluster::etcd::Etcd;
 use crate::machines::Actor;
 use crate::machines::change::gate::concerns_others;
+use crate::machines::change::testing::OpenTest;
 use crate::operations::preflight::{self, Hold, Readings, needs_preflight};
 use crate::operations::reboot_policy::{self, is_policy_reboot};
 use crate::operations::steps::tests::{Fake, decided, succeeded};
-use crate::operations::steps::{Action, Drained, Halt, Presence, Progress, Task};
+use crate::operations::steps::{Action, Drained, Halt, Presence, Progress, Task, Wait};
 use crate::operations::{
     self, Entry, OperationFacts, Plan, Procedure, Report, RequestPlan, Settings, Turn, acting,
-    beside, is_over, machines_to_read, replans,
+    beside, boots, is_over, machines_to_read, replans,
 };
 use crate::talos::calls::{Answer, Cause, EtcdAnswer, Order, Stage};
 use crate::talos::controllers::NextBoot;
@@ -176,7 +178,13 @@ impl World {
                         &LIMITS,
                     )))
                 } else {
-                    let progress = tasks.iter().map(|task| self.step(task)).collect();
+                    let progress = tasks
+                        .iter()
+                        .map(|task| match self.wait_before_reboot(&facts, task) {
+                            Some(wait) => task.halted(Halt::Wait(wait)),
+                            None => self.step(task),
+                        })
+                        .collect();
                     operations::conclude(&facts, progress, &LIMITS)
                 }
             }
@@ -187,6 +195,28 @@ impl World {
             }
             Plan::Request(plan) => self.call(at, *plan),
         }
+    }
+
+    fn open_tests(&self, machines: &[TalosMachine]) -> Vec<OpenTest> {
+        let operations = Vec::from_iter(&self.operations);
+        boots::open_tests(
+            machines,
+            &operations,
+            self.now(),
+            controller::LIMITS.test_limits(),
+        )
+    }
+
+    fn wait_before_reboot(&self, facts: &OperationFacts, task: &Task) -> Option<Wait> {
+        if !preflight::is_about_to_boot_change(task) {
+            return None;
+        }
+        let machines: Vec<_> = self
+            .objects()
+            .filter(|other| concerns_others(other))
+            .cloned()
+            .collect();
+        preflight::wait_before_reboot(facts, task, &machines, &self.open_tests(&machines))
     }
 
     fn preflight(&self, snapshot: &OperationFacts, tasks: &[Task]) -> Option<Report> {
@@ -213,6 +243,7 @@ impl World {
             .map(|machine| (machine.object.name_any(), next_boot(machine)));
         let readings = Readings {
             next_boots: Ok(boots.collect()),
+            tests: self.open_tests(&machines),
             ..Readings::default()
         };
         let mut findings = preflight::findings(&facts, &readings);

@@ -3,7 +3,7 @@
 
 use super::events::Event::{AddMachine, Edit, Reboot, Repair, Rolling, Upgrade};
 use super::patches::Setting::{Env, Kubelet, Sysctl};
-use super::patches::Value::{Absent, Good, Kills, Sickens, Stalls, Unusable};
+use super::patches::Value::{Absent, Good, Kills, Sickens, Stalls};
 use super::scenario::Fault::Stale;
 use super::scenario::Step::{Do, First, InVain, Inject, OnlyWorkers, Run};
 use super::scenario::{play, play_with};
@@ -68,14 +68,14 @@ fn no_worker_gets_at_once_what_the_policy_has_booted() {
 
 #[test]
 fn an_upgrade_does_not_boot_what_an_upgraded_worker_has_on_trial() {
-    for rounds in 8..14 {
+    for rounds in 2..12 {
         play(&[
             OnlyWorkers,
             Do(Edit(Env, Good)),
             Run(1),
             Do(Upgrade),
             Run(rounds),
-            Do(Edit(Sysctl, Unusable)),
+            Do(Edit(Sysctl, Sickens)),
             Run(6),
         ]);
     }

@@ -104,7 +104,10 @@ impl World {
                     || dead == self.control_planes;
                 let has_it = machine.saved == self.wanted(index)
                     && (machine.runs == machine.saved || self.awaits_drain(index));
+                let lacks_control_plane = !machine.is_installed
+                    && (0..self.control_planes).all(|other| self.stays_sick(other));
                 machine.is_silent()
+                    || lacks_control_plane
                     || guards_quorum
                     || self.awaits_boot_of_link(index)
                     || (has_it && machine.is_installed)

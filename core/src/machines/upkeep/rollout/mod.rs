@@ -85,6 +85,12 @@ impl Rollout {
         self.current.get(machine).is_some_and(|it| it.turn.alone)
     }
 
+    /// Returns the turns of the machines that are being changed on their own.
+    pub fn turns_alone(&self) -> impl Iterator<Item = &Turn> {
+        let turns = self.current.values().map(|current| &current.turn);
+        turns.filter(|turn| turn.alone)
+    }
+
     /// Whether a worker has just received a proven change. No machine waits for it, so its next regular check is soon enough.
     pub fn is_follower(&self, machine: &str) -> bool {
         self.followers.contains_key(machine)
