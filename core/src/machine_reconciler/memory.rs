@@ -8,8 +8,8 @@ use crate::machines::{Rollout, RunningConfiguration, Turn};
 use ichor_crds::TalosMachineStatus;
 use k8s_openapi::jiff::Timestamp;
 use std::collections::HashMap;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
 /// Time between two readings of a machine's Node if neither its spec nor its boot has changed.
@@ -34,6 +34,8 @@ pub struct SharedMemory {
     /// The current epoch. A new epoch begins with each event after which any machine may need a
     /// change, such as the edit of a patch.
     epoch: AtomicU32,
+    /// When the first reconcile began.
+    began: OnceLock<Instant>,
 }
 
 impl Default for SharedMemory {
@@ -42,6 +44,7 @@ impl Default for SharedMemory {
             machines: Memory::default(),
             rollouts: Mutex::default(),
             epoch: AtomicU32::new(1),
+            began: OnceLock::new(),
         }
     }
 }
@@ -50,6 +53,11 @@ impl SharedMemory {
     /// Begins a new epoch, which marks the last decisions of all machines as outdated.
     pub fn begin_epoch(&self) {
         self.epoch.fetch_add(1, Ordering::SeqCst);
+    }
+
+    /// Returns for how long this process has reconciled machines.
+    pub fn age(&self, now: Instant) -> Duration {
+        now.saturating_duration_since(*self.began.get_or_init(|| now))
     }
 
     pub(super) fn epoch(&self) -> u32 {

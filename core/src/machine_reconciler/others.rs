@@ -81,7 +81,8 @@ pub fn refresh(process: &impl Process, facts: &mut Facts, live: &Live) {
             .collect();
         others.remove(&machine.name_any());
         let objects = others.values().map(|other| other.object());
-        let limits = process.settings().test_limits();
+        let age = process.memory().age(process.instant());
+        let limits = process.settings().test_limits().after_leading_for(age);
         let tests = open_tests(objects, operations, process.now(), limits);
         (others, tests)
     });

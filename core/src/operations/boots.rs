@@ -48,13 +48,17 @@ fn reboot_of(machine: &TalosMachine, operations: &[&TalosOperation]) -> Option<R
     let ends_staging_boot =
         |entry: &MachineOperationStatus| entry.boot_id.as_ref() == Some(staged_on);
     if let Some(entry) = rebooting(operations).find(is_own) {
-        if Step::Reboot.was_requested(entry)
-            && let Some(recorded_at) = &entry.recorded_at
-        {
-            return ends_staging_boot(entry).then_some(Reboot::Requested(recorded_at.0));
-        }
-        if last.state() == ChangeState::Staged {
-            return Some(Reboot::Begun(entry.started_at.as_ref()?.0));
+        let is_staged = last.state() == ChangeState::Staged;
+        let requested_at = entry
+            .recorded_at
+            .as_ref()
+            .filter(|_| Step::Reboot.was_requested(entry));
+        match requested_at {
+            // The machine is back, and has staged another change.
+            Some(_) if is_staged && !ends_staging_boot(entry) => return None,
+            Some(time) => return Some(Reboot::Requested(time.0)),
+            None if is_staged => return Some(Reboot::Begun(entry.started_at.as_ref()?.0)),
+            None => {}
         }
     }
     operations

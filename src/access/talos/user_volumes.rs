@@ -101,4 +101,3 @@ async fn volumes_and_devices(
     let devices = discovered.into_iter().map(|found| found.device).collect();
     Ok((volumes, devices))
 }
-

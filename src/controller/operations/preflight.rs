@@ -5,6 +5,7 @@ use super::context::Context;
 use crate::kit::{Key, live};
 use futures::future::join_all;
 use ichor_core::MachineExt as _;
+use ichor_core::common::time::elapsed;
 use ichor_core::machines::change::gate::concerns_others;
 use ichor_core::machines::change::testing::OpenTest;
 use ichor_core::operations::preflight::{self, Facts, Reading, Readings, RunningEndpoint};
@@ -139,7 +140,11 @@ pub async fn waits_before_reboot(
 }
 
 /// Returns what these machines are testing.
-fn open_tests(context: &Context, facts: &OperationFacts, machines: &[TalosMachine]) -> Vec<OpenTest> {
+fn open_tests(
+    context: &Context,
+    facts: &OperationFacts,
+    machines: &[TalosMachine],
+) -> Vec<OpenTest> {
     let own = &facts.operation;
     let stored = context.store.all();
     let operations: Vec<&TalosOperation> = stored
@@ -149,7 +154,9 @@ fn open_tests(context: &Context, facts: &OperationFacts, machines: &[TalosMachin
         .filter(|other| other.metadata.name != own.metadata.name)
         .chain([own])
         .collect();
-    boots::open_tests(machines, &operations, facts.now, context.services.test_limits)
+    let leads_for = elapsed(context.leads_since, facts.now);
+    let limits = context.services.test_limits.after_leading_for(leads_for);
+    boots::open_tests(machines, &operations, facts.now, limits)
 }
 
 /// Returns the machines in `own`, followed by the other cached machines that match `key`.

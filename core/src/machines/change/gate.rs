@@ -126,16 +126,11 @@ fn test_hold(
     applies: impl Fn(&OpenTest) -> bool,
     settings: &Settings,
 ) -> Option<Hold> {
-    let is_excused = |test: &OpenTest| {
-        unsettled_others(facts).any(|other| {
-            other.metadata.name.as_ref() == Some(&test.machine) && cannot_try_again(other, facts)
-        })
-    };
     let test = facts
         .others
         .tests
         .iter()
-        .filter(|test| applies(test) && !is_excused(test))
+        .filter(|test| applies(test))
         .min_by_key(|test| &test.machine)?;
     let text = format!("{}, so this machine waits", test.describe());
     Some(Hold::time(

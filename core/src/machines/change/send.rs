@@ -222,7 +222,11 @@ impl Sending<'_> {
             || self.judged.verdict() == Some(&Verdict::Retrying))
             && matches!(self.mode, Mode::Apply | Mode::TryNetwork)
             && self.earlier.is_newly_delivered_by(self.update);
-        let verdict = repeats_undone_part.then_some(Verdict::Retrying);
+        // The same goes for the try of a broken control plane, which replaces the verdict on its change.
+        let keeps_failed_part = self.mode == Mode::TryOnlyControlPlane
+            && is_broken(self.last, self.seen, self.trial)
+            && self.earlier.is_partly_in(&self.update.rendered);
+        let verdict = (repeats_undone_part || keeps_failed_part).then_some(Verdict::Retrying);
         self.start_new_record(SendTransition::New, content, verdict)
     }
 

@@ -39,6 +39,8 @@ pub enum Phase {
     Trial,
     /// The same for the correction of a failed change.
     Retrial,
+    /// The call with such a correction was lost, and will be repeated.
+    BeforeRetrial,
     /// An operation has the machine in progress, and is going to reboot it into the change.
     BeforeBoot,
     /// The machine has booted the change and is healthy, but not for long enough.
@@ -75,6 +77,21 @@ impl TestLimits {
         settle: Duration::from_mins(1),
         overdue: Duration::from_mins(30),
     };
+
+    /// Returns the limits for a process that has been the leader for this long. A new leader first
+    /// needs time for its verdicts, however old a test is. The tested change may have stopped its
+    /// predecessor, for hours.
+    #[must_use]
+    pub fn after_leading_for(self, time: Duration) -> Self {
+        if time < SETTLES_PER_TRIAL * self.settle {
+            Self {
+                overdue: Duration::MAX,
+                ..self
+            }
+        } else {
+            self
+        }
+    }
 }
 
 impl OpenTest {
@@ -121,7 +138,7 @@ impl OpenTest {
             Phase::Trial | Phase::HealthyAfterBoot => {
                 format!("machine {name} must first stay healthy with the same change")
             }
-            Phase::Retrial => format!(
+            Phase::Retrial | Phase::BeforeRetrial => format!(
                 "machine {name} has yet to become healthy with the correction of a failed change"
             ),
             Phase::BeforeBoot => format!("machine {name} is about to boot the same change"),
@@ -141,7 +158,7 @@ impl Phase {
     /// Whether the change is likely to be bad, so that other machines do not even stage it.
     pub(crate) fn is_suspect(self) -> bool {
         match self {
-            Self::Retrial | Self::SickAfterBoot => true,
+            Self::Retrial | Self::BeforeRetrial | Self::SickAfterBoot => true,
             Self::Trial | Self::BeforeBoot | Self::HealthyAfterBoot | Self::Down => false,
         }
     }
@@ -150,7 +167,11 @@ impl Phase {
     pub(crate) fn is_in_rollout(self) -> bool {
         match self {
             Self::Trial | Self::Retrial => true,
-            Self::BeforeBoot | Self::HealthyAfterBoot | Self::SickAfterBoot | Self::Down => false,
+            Self::BeforeRetrial
+            | Self::BeforeBoot
+            | Self::HealthyAfterBoot
+            | Self::SickAfterBoot
+            | Self::Down => false,
         }
     }
 }
@@ -194,7 +215,7 @@ impl Sign {
         } else if change.staged_on.is_some() {
             // A machine that does not return gets its verdict only after its operation has given
             // up, which by default also takes `overdue`. The test must outlast that verdict.
-            limits.overdue + limits.settle
+            limits.overdue.saturating_add(limits.settle)
         } else {
             limits.overdue
         };
@@ -266,10 +287,14 @@ fn sign_of_applied(
         Some(Health::OlderFault) => last.has_verdict(),
         Some(Health::Good) | None => false,
     };
+    let is_correction = last.record.verdict() == Some(&Verdict::Retrying);
     let Some(trial) = last.trial.as_deref() else {
+        if is_correction && last.state() == ChangeState::Unanswered {
+            return Some(Sign::new(Phase::BeforeRetrial, since));
+        }
         return (is_failing && !is_powered_off(machine)).then(|| Sign::new(Phase::Down, since));
     };
-    if last.record.verdict() == Some(&Verdict::Retrying) {
+    if is_correction {
         return Some(Sign::new(Phase::Retrial, since));
     }
     // The workers of a batch get a change that has already passed on another machine.

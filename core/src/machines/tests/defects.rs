@@ -122,10 +122,14 @@ impl Worker {
         facts.now = now() + self.elapsed;
         facts.objects.failed_patches = Fetched::Found(vec!["p".to_owned()]);
         spec(&mut facts).accept.clone_from(&self.accept);
-        running(&mut facts)
-            .configuration
-            .get_or_insert_default()
-            .version = self.elapsed.as_secs();
+        let configuration = running(&mut facts).configuration.get_or_insert_default();
+        configuration.version = self.elapsed.as_secs();
+        configuration.hash = self
+            .machine
+            .status
+            .iter()
+            .flat_map(|status| status.applied_hash.clone())
+            .collect();
         if self.has_pending_pod {
             running(&mut facts).health.unmet = vec!["staticPods: pending".to_owned()];
         }
@@ -326,8 +330,12 @@ fn other_failures_only_warn() {
     ] {
         let mut worker = Worker::new();
         worker.after(0, SYSCTL, healthy());
+        // Ichor reads a log several times before it does without it.
+        for _ in 0..3 {
+            assert_eq!(worker.after(5, SYSCTL, log.clone()), ChangeState::Settling);
+        }
         assert_eq!(
-            worker.after(60, SYSCTL, log),
+            worker.after(45, SYSCTL, log),
             ChangeState::Settled,
             "{want}"
         );

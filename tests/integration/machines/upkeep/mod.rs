@@ -18,6 +18,7 @@ mod replace;
 mod requeues;
 mod secret;
 mod tags;
+mod testing;
 mod trial;
 mod unchanged;
 mod undone;

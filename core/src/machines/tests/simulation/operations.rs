@@ -199,11 +199,12 @@ impl World {
 
     fn open_tests(&self, machines: &[TalosMachine]) -> Vec<OpenTest> {
         let operations = Vec::from_iter(&self.operations);
+        let age = self.memory.age(self.start + self.elapsed);
         boots::open_tests(
             machines,
             &operations,
             self.now(),
-            controller::LIMITS.test_limits(),
+            controller::LIMITS.test_limits().after_leading_for(age),
         )
     }
 

@@ -1,10 +1,10 @@
 //! Scenarios in which a machine is due for a setting while another one tests it
 //! [one-test-at-a-time].
 
-use super::events::Event::{AddMachine, Edit, Reboot, Repair, Rolling, Upgrade};
-use super::patches::Setting::{Env, Kubelet, Sysctl};
-use super::patches::Value::{Absent, Good, Kills, Sickens, Stalls};
-use super::scenario::Fault::Stale;
+use super::events::Event::{Accept, AddMachine, Edit, Reboot, Repair, Rolling, Upgrade};
+use super::patches::Setting::{Env, Kubelet, Link, Sysctl};
+use super::patches::Value::{Absent, Good, Kills, Sickens, Stalls, Unusable};
+use super::scenario::Fault::{Fails, Stale};
 use super::scenario::Step::{Do, First, InVain, Inject, OnlyWorkers, Run};
 use super::scenario::{play, play_with};
 use super::schedule::Work::{Machine, Operations};
@@ -100,6 +100,93 @@ fn a_new_worker_is_not_installed_with_a_setting_whose_record_the_store_lacks() {
         Do(AddMachine),
         Inject(Stale(3, "store_record")),
         Run(4),
+    ]);
+}
+
+#[test]
+fn a_trial_does_not_pass_because_a_person_has_repaired_the_machine() {
+    play(&[
+        Do(Edit(Sysctl, Sickens)),
+        Run(1),
+        Do(Repair),
+        Inject(Fails(3, "compare")),
+        Run(1),
+        Inject(Stale(3, "store_report")),
+        Run(3),
+    ]);
+}
+
+#[test]
+fn a_trial_does_not_pass_on_one_failed_read_of_the_log() {
+    play(&[
+        Do(Edit(Kubelet, Unusable)),
+        Inject(Stale(3, "store_record")),
+        Run(2),
+        Inject(Fails(3, "controller_log")),
+        Run(3),
+    ]);
+}
+
+#[test]
+fn no_worker_stages_a_failed_change_while_the_only_control_plane_tries_another_one() {
+    play_with(
+        Size::inside(2),
+        &[
+            Do(Edit(Env, Sickens)),
+            Run(1),
+            Do(Reboot(0)),
+            Run(8),
+            Do(Edit(Kubelet, Good)),
+            Run(4),
+        ],
+    );
+}
+
+#[test]
+fn a_new_leader_judges_an_old_change_before_it_installs_a_worker() {
+    play_with(
+        Size::inside(0),
+        &[
+            Do(Edit(Sysctl, Kills)),
+            Run(20),
+            Do(AddMachine),
+            Do(Repair),
+            First(&[Machine(1)]),
+            Run(4),
+        ],
+    );
+}
+
+#[test]
+fn an_accepted_try_does_not_release_what_its_machine_boots_afterwards() {
+    play_with(
+        Size::outside(1, 1),
+        &[
+            OnlyWorkers,
+            Do(Edit(Link, Kills)),
+            Run(8),
+            Do(Edit(Env, Stalls)),
+            Do(AddMachine),
+            Run(2),
+            Do(Accept),
+            Do(Rolling(true)),
+            Run(8),
+        ],
+    );
+}
+
+#[test]
+fn a_failed_read_before_a_change_does_not_make_its_fault_look_older() {
+    play(&[
+        Do(Edit(Env, Sickens)),
+        Inject(Fails(3, "visit")),
+        Run(1),
+        Inject(Fails(3, "store_report")),
+        Run(1),
+        Do(Reboot(3)),
+        Run(6),
+        Do(AddMachine),
+        Run(1),
     ]);
 }
 

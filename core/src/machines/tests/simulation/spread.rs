@@ -47,6 +47,7 @@ impl World {
             machine.failure = Some(Failure {
                 fatal: parts
                     .filter(|part| part.1.is_bad() && machine.recent.contains(part))
+                    .filter(|part| !machine.accepted.contains(part))
                     .collect(),
                 is_edited: false,
                 began_at: self.elapsed,
@@ -85,6 +86,7 @@ impl World {
     /// A failure ends with the last fatal setting, with its machine, and when that is healthy with the setting.
     pub fn end_failures(&mut self) {
         for machine in &mut self.machines {
+            machine.accepted.retain(|part| self.patches.have(*part));
             machine.failure.take_if(|failure| {
                 failure.is_edited |= machine.recent.iter().any(|part| !self.patches.have(*part));
                 let is_cured = |part: Part| machine.runs.have(part) && !machine.runs.harm();
@@ -104,7 +106,10 @@ impl World {
     pub fn excuse_reported_failures(&mut self) {
         for machine in &mut self.machines {
             if ChangeState::of(&machine.object).is_judged() || has_failed_try(&machine.object) {
-                machine.failure = None;
+                let failure = machine.failure.take();
+                machine
+                    .accepted
+                    .extend(failure.into_iter().flat_map(|failure| failure.fatal));
             }
         }
     }

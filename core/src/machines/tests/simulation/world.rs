@@ -120,6 +120,8 @@ pub struct Machine {
     /// When `runs` has last changed.
     pub configured_at: Duration,
     pub failure: Option<Failure>,
+    /// The settings of which a person has declared that they have not broken it.
+    pub accepted: Vec<Part>,
 }
 
 impl Machine {
@@ -301,6 +303,7 @@ impl World {
             changed_at: None,
             configured_at: Duration::ZERO,
             failure: None,
+            accepted: Vec::new(),
         });
     }
 

@@ -19,6 +19,9 @@ pub(super) struct TrialFacts {
     pub(super) ready_for: Option<Duration>,
     /// Whether the store may lack the record of the trial.
     pub(super) awaits_record: bool,
+    /// Whether the latest readings leave open if the machine runs the change and can use it, and
+    /// another reading may still show that.
+    pub(super) awaits_evidence: bool,
     pub(super) usability: Usability,
     /// Time since the call, or since this process has resumed the trial.
     pub(super) age: Duration,
@@ -38,6 +41,9 @@ pub(super) enum TrialOutcome {
     /// The machine is ready. But without the record of the trial, nothing has read whether Talos
     /// can use the change.
     AwaitsRecord,
+    /// The machine is ready. But Talos's log was not read, or the machine runs another configuration
+    /// than Ichor has sent.
+    AwaitsEvidence,
     /// The machine has been ready for the settle time.
     StayedReady,
     /// The machine is ready, but not for long enough.
@@ -61,6 +67,7 @@ pub(super) fn judge_trial(facts: &TrialFacts, settle: Duration) -> TrialOutcome 
     }
     match (facts.ready_for, facts.usability) {
         (Some(_), _) if facts.awaits_record => TrialOutcome::AwaitsRecord,
+        (Some(_), _) if facts.awaits_evidence => TrialOutcome::AwaitsEvidence,
         (Some(ready_for), _) if ready_for >= settle => TrialOutcome::StayedReady,
         (Some(_), _) => TrialOutcome::Settling,
         (None, Usability::Unusable) => TrialOutcome::Unusable,
@@ -91,6 +98,7 @@ impl TrialOutcome {
             ),
             Self::AwaitsConfirmation
             | Self::AwaitsRecord
+            | Self::AwaitsEvidence
             | Self::Settling
             | Self::AwaitsController
             | Self::Restarting
@@ -111,6 +119,7 @@ mod tests {
             has_open_try: false,
             ready_for: None,
             awaits_record: false,
+            awaits_evidence: false,
             usability: Usability::Usable,
             age: SETTINGS.settle,
             may_be_unsent: false,
@@ -128,6 +137,7 @@ mod tests {
         let cases = [
             with(ready, |facts| facts.has_open_try = true),
             with(ready, |facts| facts.awaits_record = true),
+            with(ready, |facts| facts.awaits_evidence = true),
             ready,
             with(ready, |facts| facts.ready_for = Some(Duration::ZERO)),
             with(down, |facts| facts.usability = Usability::Unusable),

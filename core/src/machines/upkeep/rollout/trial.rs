@@ -10,8 +10,9 @@ use crate::last_change::{
 };
 use crate::machines::change::defects::{Usability, is_own_reading, usability};
 use crate::machines::change::reboot::{has_inherited_record, was_requested};
+use crate::machines::change::tries::running_hash;
 use crate::machines::change::verdict::is_blamed;
-use crate::machines::{Facts, Settings, is_same, rules};
+use crate::machines::{ControllerLog, Facts, Settings, is_same, rules};
 use crate::talos::controllers::Part;
 use crate::talos::health::Health;
 use ichor_crds::{TalosMachine, TrialRecord, TryRecord};
@@ -22,6 +23,10 @@ use std::time::{Duration, Instant};
 
 /// A reboot is attributed to a change only if the machine goes down within this time.
 const AT_ONCE: Duration = Duration::from_secs(15);
+
+/// Number of readings in a row for which a doubt keeps a trial open. A doubt that lasts, such as a log that can never be read, must
+/// not hold all changes.
+const DOUBTS_MAX: u32 = 3;
 
 /// A machine that is being changed.
 #[derive(Debug)]
@@ -49,6 +54,8 @@ pub(super) struct Current {
     pub(super) unseen_try: Option<TryRecord>,
     /// Whether the store may lack the record of the trial. Without it, nothing reads whether Talos can use the change.
     pub(super) awaits_record: bool,
+    /// Number of the latest readings that have left a doubt.
+    doubts: u32,
     /// The machine's previous change, kept until this one is sent.
     pub(super) replaced: Option<Box<Self>>,
 }
@@ -68,6 +75,7 @@ impl Current {
             is_judged: false,
             unseen_try: None,
             awaits_record: false,
+            doubts: 0,
             replaced: None,
         }
     }
@@ -164,6 +172,11 @@ impl Current {
             self.boot = boot.cloned();
             self.ready_since = None;
         }
+        self.doubts = if leaves_doubt(facts) {
+            self.doubts.saturating_add(1)
+        } else {
+            0
+        };
         let is_ready = usability(facts) == Usability::Usable
             && seen.is_some_and(|seen| runs && self.is_as_before(&seen.health));
         self.ready_since = self.ready_since.or(Some(now)).filter(|_| is_ready);
@@ -176,6 +189,7 @@ impl Current {
             has_open_try: self.has_open_try(facts),
             ready_for: self.ready_since.map(age),
             awaits_record: self.awaits_record,
+            awaits_evidence: self.turn.alone && (1..=DOUBTS_MAX).contains(&self.doubts),
             usability: usability(facts),
             age: age(self.last),
             may_be_unsent: self.may_be_unsent,
@@ -210,6 +224,15 @@ impl Current {
     pub(super) fn is_late(&self, now: Instant, overdue: Duration) -> bool {
         now.saturating_duration_since(self.last) + self.earlier >= overdue
     }
+}
+
+/// Whether a healthy reading may say nothing about the change. Without its log, a machine looks healthy with a setting that Talos cannot use.
+/// And it may be healthy only because a person has just repaired it, which the gate learns from the verdict.
+fn leaves_doubt(facts: &Facts) -> bool {
+    let runs_other =
+        running_hash(facts).is_some_and(|running| Some(running) != facts.machine.applied_hash());
+    facts.checks.controller_log == ControllerLog::Unreadable
+        || (runs_other && ChangeState::of(&facts.machine) == ChangeState::Settling)
 }
 
 /// Whether a control plane runs a change of its static Pods that has no verdict yet. With its only API server, Ichor restarts, too.
