@@ -435,21 +435,22 @@ fn a_change_fails_if_the_name_servers_stop_responding_with_it() {
 #[test]
 fn a_try_is_not_confirmed_while_a_controller_fails() {
     const LINK: &str = "machine: {network: {interfaces: [{interface: eth1, mtu: 1400}]}}";
-    for (patch, log, want) in [
-        (LINK, healthy(), true),
-        (LINK, ControllerLog::Unreadable, true),
-        (LINK, failing(), false),
-        (TYPO, healthy(), true),
-        (TYPO, failing_as_before(), true),
-        (TYPO, log(KUBELET, "s-900 f0.1"), false),
-        (TYPO, ControllerLog::Unreadable, true),
+    for (patch, log, minutes, want) in [
+        (LINK, healthy(), 1, true),
+        (LINK, ControllerLog::Unreadable, 1, true),
+        (LINK, failing(), 1, false),
+        (TYPO, healthy(), 1, true),
+        (TYPO, failing_as_before(), 1, true),
+        (TYPO, log(KUBELET, "s-900 f0.1"), 1, false),
+        (TYPO, ControllerLog::Unreadable, 1, false),
+        (TYPO, ControllerLog::Unreadable, 3, true),
     ] {
         let mut facts = only(joined("controlplane"), patch);
         let tried = sent(&facts);
         facts.machine.status = tried.announced;
         facts.upkeep = None;
-        facts.ages.tried = SETTINGS.settle;
-        facts.now = now() + SETTINGS.settle;
+        facts.ages.tried = Duration::from_mins(minutes);
+        facts.now = now() + facts.ages.tried;
         let seen = running(&mut facts);
         seen.kubelet_healthy_since = Some(now());
         seen.configuration.get_or_insert_default().hash = tried.configuration.hash().to_owned();

@@ -21,7 +21,7 @@ use crate::machines::change::tries::{
 };
 use crate::machines::health::readiness::{set_healthy_condition, unhealthy_hold};
 use crate::machines::hold::set_ready;
-use crate::machines::{Facts, Report, Settings, rules};
+use crate::machines::{ControllerLog, Facts, Report, Settings, rules};
 use crate::talos::address::record_address;
 use crate::talos::health::{ApiServer, Node};
 use ichor_crds::conditions::machine as reason;
@@ -153,6 +153,13 @@ fn has_new_kubelet(facts: &Facts, settings: &Settings) -> bool {
     let Some(healthy_since) = facts.running().and_then(|seen| seen.kubelet_healthy_since) else {
         return false;
     };
+    // The old kubelet keeps running if Talos cannot use the settings, which only its log shows. A log
+    // that stays unreadable must not fail the try, so it is awaited for half of the time.
+    if facts.checks.controller_log == ControllerLog::Unreadable
+        && facts.ages.tried < kubelet_timeout(settings) / 2
+    {
+        return false;
+    }
     // Count from the start of the try at the earliest. After a change of containerd, the healthy
     // kubelet may be the old one, which has yet to stop.
     let tried_at = try_record(&facts.machine).and_then(|record| record.recorded_at.as_ref());

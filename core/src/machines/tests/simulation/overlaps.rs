@@ -117,6 +117,29 @@ fn a_trial_does_not_pass_because_a_person_has_repaired_the_machine() {
 }
 
 #[test]
+fn a_machine_that_a_person_has_repaired_proves_nothing_for_a_batch() {
+    play_with(
+        Size::outside(1, 1),
+        &[
+            Do(Edit(Env, Sickens)),
+            Run(1),
+            Do(Reboot(1)),
+            Run(6),
+            Do(Edit(Sysctl, Sickens)),
+            Run(1),
+            Do(Repair),
+            Inject(Fails(1, "compare")),
+            Inject(Fails(1, "compare")),
+            Inject(Fails(1, "compare")),
+            Run(5),
+            Do(Edit(Env, Absent)),
+            First(&[Machine(1)]),
+            Run(6),
+        ],
+    );
+}
+
+#[test]
 fn a_trial_does_not_pass_on_one_failed_read_of_the_log() {
     play(&[
         Do(Edit(Kubelet, Unusable)),
@@ -213,6 +236,17 @@ fn the_only_control_plane_keeps_a_kubelet_setting_only_after_its_try() {
     assert!(world.machines[0].rollback.is_some());
     world.run(4);
     assert_eq!(world.machines[0].saved, world.wanted(0));
+}
+
+#[test]
+fn one_failed_read_of_the_log_does_not_confirm_a_kubelet_setting_that_talos_cannot_use() {
+    let mut world = World::of_size(0, Size::inside(0));
+    world.happen(Edit(Kubelet, Unusable));
+    world.run(1);
+    world.injected = vec![Fails(0, "controller_log"), Fails(0, "controller_log")];
+    world.run(12);
+    assert_eq!(world.injected, []);
+    assert!(!world.machines[0].saved.harm());
 }
 
 #[test]

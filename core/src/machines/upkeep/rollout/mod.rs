@@ -23,7 +23,7 @@ use kube::ResourceExt;
 use outcome::judge_trial;
 use std::collections::{BTreeMap, HashMap};
 use std::time::{Duration, Instant};
-use trial::Current;
+use trial::{Current, runs_other_configuration};
 use waiting::Waiting;
 
 /// Maximum number of changes whose outcome is remembered.
@@ -209,7 +209,11 @@ impl Rollout {
             && let Some(current) = self.current.remove(&name)
         {
             // A machine that was sick before, or that has lost the change again, proves nothing.
-            let is_undone = ChangeState::of(&facts.machine).failure() == Some(Failure::Undone);
+            let is_undone = ChangeState::of(&facts.machine)
+                .failure()
+                .is_some_and(|failure| {
+                    failure == Failure::Undone || runs_other_configuration(facts)
+                });
             let is_sick = is_silent_or_unhealthy(facts) || may_not_boot(facts);
             self.learn(current, !is_undone && !is_sick);
         }

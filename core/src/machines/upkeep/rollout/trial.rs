@@ -229,10 +229,14 @@ impl Current {
 /// Whether a healthy reading may say nothing about the change. Without its log, a machine looks healthy with a setting that Talos cannot use.
 /// And it may be healthy only because a person has just repaired it, which the gate learns from the verdict.
 fn leaves_doubt(facts: &Facts) -> bool {
-    let runs_other =
-        running_hash(facts).is_some_and(|running| Some(running) != facts.machine.applied_hash());
     facts.checks.controller_log == ControllerLog::Unreadable
-        || (runs_other && ChangeState::of(&facts.machine) == ChangeState::Settling)
+        || (runs_other_configuration(facts)
+            && ChangeState::of(&facts.machine) == ChangeState::Settling)
+}
+
+/// Whether the machine runs another configuration than the last one that Ichor has applied.
+pub(super) fn runs_other_configuration(facts: &Facts) -> bool {
+    running_hash(facts).is_some_and(|running| Some(running) != facts.machine.applied_hash())
 }
 
 /// Whether a control plane runs a change of its static Pods that has no verdict yet. With its only API server, Ichor restarts, too.
