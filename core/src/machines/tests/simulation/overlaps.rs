@@ -250,6 +250,40 @@ fn one_failed_read_of_the_log_does_not_confirm_a_kubelet_setting_that_talos_cann
 }
 
 #[test]
+fn work_that_does_not_overlap_waits_for_no_test() {
+    let mut world = World::new(0);
+    for event in [
+        Edit(Sysctl, Good),
+        Edit(Env, Good),
+        Upgrade,
+        Rolling(true),
+        Edit(Env, Absent),
+    ] {
+        world.happen(event);
+        for _ in 0..30 {
+            world.run(1);
+            let statuses = format!(
+                "{:?} {:?}",
+                Vec::from_iter(world.objects()),
+                world.operations
+            );
+            world.require(!statuses.contains("the same change"), "a needless wait");
+        }
+    }
+    assert!(
+        world
+            .machines
+            .iter()
+            .all(|machine| machine.is_upgraded && machine.runs == world.patches)
+    );
+
+    world.happen(AddMachine);
+    world.happen(AddMachine);
+    world.run(1);
+    assert!(world.machines.iter().all(|machine| machine.is_installed));
+}
+
+#[test]
 #[should_panic(expected = "Repair has no effect")]
 fn a_scenario_fails_if_an_event_has_no_effect() {
     play(&[Do(Repair)]);
