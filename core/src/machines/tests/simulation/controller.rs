@@ -137,6 +137,9 @@ impl Process for Controller<'_, '_> {
 
     fn operations(&self) -> Vec<Arc<Parsed<TalosOperation>>> {
         let world = self.world();
+        if world.injected.contains(&Fault::OldOperations(self.index)) {
+            return Vec::new();
+        }
         let all = world
             .visible_operations(self.index)
             .iter()
@@ -348,7 +351,10 @@ impl Reader for Controller<'_, '_> {
     }
 
     async fn live_operations(&self, _: &str) -> anyhow::Result<Vec<TalosOperation>> {
-        let world = self.read_api("live_operations").await?;
+        let mut world = self.read_api("live_operations").await?;
+        world
+            .injected
+            .retain(|fault| *fault != Fault::OldOperations(self.index));
         let mut operations = world.visible_operations(self.index).to_vec();
         operations.retain(|operation| !is_over(operation));
         Ok(operations)

@@ -4,7 +4,7 @@
 use super::events::Event::{Accept, AddMachine, Edit, Reboot, Repair, Rolling, Upgrade};
 use super::patches::Setting::{Env, Kubelet, Link, Sysctl};
 use super::patches::Value::{Absent, Good, Kills, Sickens, Stalls, Unusable};
-use super::scenario::Fault::{Fails, Stale};
+use super::scenario::Fault::{Fails, OldOperations, Stale};
 use super::scenario::Step::{Do, First, InVain, Inject, OnlyWorkers, Run};
 use super::scenario::{play, play_with};
 use super::schedule::Work::{Machine, Operations};
@@ -61,6 +61,20 @@ fn no_worker_gets_at_once_what_the_policy_has_booted() {
         Do(Edit(Env, Good)),
         Run(2),
         Do(Edit(Env, Absent)),
+        First(&[Machine(4)]),
+        Run(4),
+    ]);
+}
+
+#[test]
+fn a_change_gives_way_to_a_reboot_that_the_store_lacks() {
+    play(&[
+        Do(Rolling(true)),
+        Do(Edit(Sysctl, Kills)),
+        Do(Edit(Env, Good)),
+        Run(2),
+        Do(Edit(Env, Absent)),
+        Inject(OldOperations(4)),
         First(&[Machine(4)]),
         Run(4),
     ]);
@@ -159,6 +173,9 @@ fn no_worker_stages_a_failed_change_while_the_only_control_plane_tries_another_o
             Run(1),
             Do(Reboot(0)),
             Run(8),
+            // After this gap, the kubelet has not been down for long enough to skip the try.
+            Inject(Fails(0, "visit")),
+            Run(1),
             Do(Edit(Kubelet, Good)),
             Run(4),
         ],

@@ -42,6 +42,9 @@ pub enum Fault {
     MoreEdits(usize),
     /// The stores lack an edit that the API server has.
     OldSources(usize),
+    /// The store lacks the operations until the reconcile reads them from the API server. This happens
+    /// only in scenarios.
+    OldOperations(usize),
     /// An edit is in a Secret, so the stores learn of it one round later.
     EditInSecret,
     /// Other work begins during a reconcile.
