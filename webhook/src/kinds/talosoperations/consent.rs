@@ -4,6 +4,7 @@ use super::Facts;
 use crate::review::field::FieldError;
 use ichor_core::cluster::volumes::{ALL, UNKNOWN};
 use ichor_core::operations::Request;
+use ichor_crds::Acceptance;
 
 /// Requires the name of the machine in `confirm`, as typed or resolved. A restore and `force` require the name of the
 /// cluster.
@@ -87,8 +88,10 @@ pub(super) fn claim_names(facts: &Facts) -> Vec<FieldError> {
 /// Refuses an entry of `spec.accept` that can match no finding.
 pub(super) fn accepted_settings(facts: &Facts) -> Vec<FieldError> {
     let mut entries = facts.spec().into_iter().flat_map(|spec| &spec.accept);
-    let why = "the setting must be overlay, removeFromImage, lastHealthyNode, closedBudget, lastReplica, blockingPod or cephWarning. PVCs belong in \
-               spec.confirmDataLoss";
-    let wrong = entries.find(|entry| !entry.is_for_operations());
+    let why = "the setting must be overlay, removeFromImage, lastHealthyNode, closedBudget, lastReplica, blockingPod, cephWarning, \
+               failingController or tryAgain. PVCs belong in spec.confirmDataLoss";
+    // `tryAgain` is for changes, and also for the reboot into a change that has failed elsewhere.
+    let wrong =
+        entries.find(|entry| !entry.is_for_operations() && entry.setting != Acceptance::TRY_AGAIN);
     Vec::from_iter(wrong.map(|entry| FieldError::invalid("spec.accept", &entry.setting, why)))
 }

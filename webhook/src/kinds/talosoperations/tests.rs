@@ -615,6 +615,11 @@ async fn accepting_a_finding_requires_the_verb_of_the_creation() {
         update(two(), &old, &with(old.clone(), &entry("budget")))
             .await
             .check("the setting must be");
+        for setting in ["tryAgain", "failingController"] {
+            update(two(), &old, &with(old.clone(), &entry(setting)))
+                .await
+                .check("");
+        }
     }
 }
 
