@@ -2,6 +2,7 @@
 //! change.
 
 use super::memory::Converged;
+use super::others::{self, Live};
 use super::process::{Process, cluster_of, uid};
 use super::reader::{Compared, Reader, Unread};
 use super::turns::{self, with_rollout};
@@ -99,6 +100,7 @@ pub async fn add_upkeep<R: Reader>(
     facts.objects.edits_end_in = process
         .edits_end_in(cluster_of(&facts.machine), process.instant())
         .or(has_unreported_secret_edit.then_some(process.settings().watch));
+    others::refresh(process, facts, &Live::default());
     if !needs_dry_run(facts, process.settings()) {
         return Ok(());
     }

@@ -55,9 +55,15 @@ impl SharedMemory {
         self.epoch.fetch_add(1, Ordering::SeqCst);
     }
 
+    /// Notes the start of a reconcile.
+    pub(super) fn note_start(&self, now: Instant) {
+        self.began.get_or_init(|| now);
+    }
+
     /// Returns for how long this process has reconciled machines.
     pub fn age(&self, now: Instant) -> Duration {
-        now.saturating_duration_since(*self.began.get_or_init(|| now))
+        let began = self.began.get().copied().unwrap_or(now);
+        now.saturating_duration_since(began)
     }
 
     pub(super) fn epoch(&self) -> u32 {

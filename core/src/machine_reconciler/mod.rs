@@ -34,6 +34,7 @@ const UNDECIDED: u32 = 0;
 
 /// Reconciles a machine, and returns when to reconcile it next.
 pub async fn reconcile(process: &impl Writer, machine: &TalosMachine) -> anyhow::Result<Next> {
+    process.memory().note_start(process.instant());
     let epoch_at_start = process.memory().epoch();
     // An epoch is the time between two edits that may change any machine, such as edits of a patch.
     // Control planes wait until the workers have decided in the current epoch (see `turns`). If

@@ -5,7 +5,8 @@ use super::process::{Process, cluster_of};
 use super::reader::Reader;
 use super::turns::with_rollout;
 use crate::last_change::trial_record;
-use crate::machines::change::gate::is_unsettled;
+use crate::machines::change::gate::{is_unsettled, needs_tests};
+use crate::machines::change::testing::OpenTest;
 use crate::machines::{Facts, Stored};
 use crate::operations::boots::{open_tests, rebooting};
 use crate::operations::is_over;
@@ -66,31 +67,47 @@ impl Live {
     }
 }
 
-/// Sets `facts.others.unsettled` and `facts.others.tests` to what is known now.
+/// Sets `facts.others.unsettled` to what the store has now. If the machine is about to get a
+/// configuration, this also sets `facts.others.tests`.
 pub fn refresh(process: &impl Process, facts: &mut Facts, live: &Live) {
-    let machine = &facts.machine;
-    let (others, tests) = live.with_operations(process, machine, |operations| {
+    let mut others = process.concerning_others(cluster_of(&facts.machine));
+    others
+        .retain(|other| other.is_approved() && other.metadata.name != facts.machine.metadata.name);
+    if needs_tests(facts) {
+        facts.others.tests = tests(process, &facts.machine, &others, live);
+    }
+    others.retain(|other| is_unsettled(other));
+    facts.others.unsettled = others;
+}
+
+/// Returns what the `indexed` machines are testing, and those that operations reboot.
+fn tests(
+    process: &impl Process,
+    machine: &TalosMachine,
+    indexed: &[Stored],
+    live: &Live,
+) -> Vec<OpenTest> {
+    live.with_operations(process, machine, |operations| {
         let rebooted = rebooting(operations).filter_map(|entry| process.machine(&entry.name));
         // A later entry replaces an earlier one of the same name.
-        let mut others: BTreeMap<String, Stored> = process
-            .concerning_others(cluster_of(machine))
-            .into_iter()
+        let mut others: BTreeMap<String, Stored> = indexed
+            .iter()
+            .cloned()
             .chain(rebooted)
             .chain(live.machines.iter().cloned())
             .map(|other| (other.name_any(), other))
             .collect();
         others.remove(&machine.name_any());
         let objects = others.values().map(|other| other.object());
+        let limits = process.settings().test_limits();
         let age = process.memory().age(process.instant());
-        let limits = process.settings().test_limits().after_leading_for(age);
-        let tests = open_tests(objects, operations, process.now(), limits);
-        (others, tests)
-    });
-    facts.others.tests = tests;
-    facts.others.unsettled = others
-        .into_values()
-        .filter(|other| other.is_approved() && is_unsettled(other))
-        .collect();
+        open_tests(
+            objects,
+            operations,
+            process.now(),
+            limits.after_leading_for(age),
+        )
+    })
 }
 
 /// Whether another machine has its turn for a new change, and the store does not show that yet.

@@ -5,7 +5,7 @@ use super::entry_flag;
 use super::kinds::{Kind, NodeAction, Request};
 use super::queue::waiting_reason;
 use super::reboot_policy::is_policy_reboot;
-use crate::last_change::trial_record;
+use crate::last_change::{staged_hash, trial_record};
 use crate::machines::Actor;
 use crate::reclaim::CompetingReclaim;
 use crate::talos::calls::Method;
@@ -50,7 +50,7 @@ pub fn actor<'a>(
     let cluster = machine.spec.cluster_ref.as_ref();
     let acting = operations.into_iter().filter(|operation| {
         cluster == Some(&operation.spec.cluster_ref)
-            && !awaits_trial(operation, machine)
+            && !awaits_change(operation, machine)
             && match awaits_endpoint(operation) {
                 // A restore that waits for the endpoint releases only the restored machine, so that
                 // a configuration change can repair its VIP.
@@ -63,15 +63,28 @@ pub fn actor<'a>(
     Some(Actor::Operation(first.name_any()))
 }
 
-/// Whether an operation waits for the trial of a machine, and has not begun to work on it. Such an
-/// operation leaves the machine open for a revert, so that it does not boot a change that the user
-/// has taken back [trial-before-stop].
-fn awaits_trial(operation: &TalosOperation, machine: &TalosMachine) -> bool {
-    let is_waiting = waiting_reason(operation) == Some(CHANGE_PENDING);
-    let has_begun = operation.entries().iter().any(|entry| {
+/// Whether an operation waits for a change, and leaves its machine open for a revert meanwhile.
+/// Otherwise, it would boot a change that the user has taken back.
+///
+/// It waits for the trial of the machine before its first step [trial-before-stop]. Or it is a
+/// rollout that waits before it boots a staged change [one-test-at-a-time]. The reboot policy needs no
+/// release, because it skips a machine whose objects have changed.
+fn awaits_change(operation: &TalosOperation, machine: &TalosMachine) -> bool {
+    if waiting_reason(operation) != Some(CHANGE_PENDING) {
+        return false;
+    }
+    let begun = operation.entries().iter().find(|entry| {
         entry.name == machine.name_any() && entry.phase != MachineOperationPhase::Pending
     });
-    is_waiting && !has_begun && trial_record(machine).is_some()
+    match begun {
+        None => trial_record(machine).is_some(),
+        Some(entry) => {
+            Kind::of(&operation.spec).is_rollout()
+                && !is_policy_reboot(operation)
+                && entry.recorded_at.is_none()
+                && staged_hash(machine).is_some()
+        }
+    }
 }
 
 /// Returns the entry of a machine in the status of `actor`, if `actor` has recorded a call that stops

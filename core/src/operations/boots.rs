@@ -12,6 +12,7 @@ use crate::last_change::{ChangeState, LastChange};
 use crate::machines::change::testing::{OpenTest, Reboot, TestLimits};
 use ichor_crds::{MachineOperationPhase, MachineOperationStatus, TalosMachine, TalosOperation};
 use k8s_openapi::jiff::Timestamp;
+use std::collections::HashMap;
 
 /// Returns what these machines test now. `operations` are those of their cluster.
 pub fn open_tests<'a>(
@@ -20,10 +21,35 @@ pub fn open_tests<'a>(
     now: Timestamp,
     limits: TestLimits,
 ) -> Vec<OpenTest> {
-    machines
+    let machines: Vec<_> = machines
         .into_iter()
         .filter(|machine| machine.is_approved())
-        .filter_map(|machine| OpenTest::of(machine, reboot_of(machine, operations), now, limits))
+        .collect();
+    if machines.is_empty() {
+        return Vec::new();
+    }
+    // An operation may have thousands of entries, so they are searched only once.
+    let mut entries: HashMap<&str, Vec<&MachineOperationStatus>> = machines
+        .iter()
+        .filter_map(|machine| Some((machine.metadata.name.as_deref()?, Vec::new())))
+        .collect();
+    let completed = operations
+        .iter()
+        .filter(|operation| reboots_machines(operation))
+        .flat_map(|operation| operation.entries())
+        .filter(|entry| entry.phase == MachineOperationPhase::Completed);
+    for entry in rebooting(operations).chain(completed) {
+        if let Some(own) = entries.get_mut(entry.name.as_str()) {
+            own.push(entry);
+        }
+    }
+    machines
+        .iter()
+        .filter_map(|machine| {
+            let own = entries.get(machine.metadata.name.as_deref()?)?;
+            let reboot = own.iter().find_map(|entry| reboot_of(machine, entry));
+            OpenTest::of(machine, reboot, now, limits)
+        })
         .collect()
 }
 
@@ -38,36 +64,23 @@ pub fn rebooting<'a>(
         .filter(|entry| !is_uncordoning(entry))
 }
 
-/// Returns how far an operation has got with the reboot of a machine into its recorded change.
-fn reboot_of(machine: &TalosMachine, operations: &[&TalosOperation]) -> Option<Reboot> {
+/// Returns what an entry says about the reboot of its machine into the recorded change.
+fn reboot_of(machine: &TalosMachine, entry: &MachineOperationStatus) -> Option<Reboot> {
     let last = LastChange::of(machine);
     let staged_on = last.unproven()?.staged_on.as_ref()?;
-    let is_own =
-        |entry: &&MachineOperationStatus| machine.metadata.name.as_ref() == Some(&entry.name);
     // An entry has the ID of the boot that its call has ended.
-    let ends_staging_boot =
-        |entry: &MachineOperationStatus| entry.boot_id.as_ref() == Some(staged_on);
-    if let Some(entry) = rebooting(operations).find(is_own) {
-        let is_staged = last.state() == ChangeState::Staged;
-        let requested_at = entry
-            .recorded_at
-            .as_ref()
-            .filter(|_| Step::Reboot.was_requested(entry));
-        match requested_at {
-            // The machine is back, and has staged another change.
-            Some(_) if is_staged && !ends_staging_boot(entry) => return None,
-            Some(time) => return Some(Reboot::Requested(time.0)),
-            None if is_staged => return Some(Reboot::Begun(entry.started_at.as_ref()?.0)),
-            None => {}
-        }
+    let ends_staging_boot = entry.boot_id.as_ref() == Some(staged_on);
+    let is_staged = last.state() == ChangeState::Staged;
+    if entry.phase == MachineOperationPhase::Completed {
+        return ends_staging_boot.then_some(Reboot::Passed(entry.completed_at.as_ref()?.0));
     }
-    operations
-        .iter()
-        .filter(|operation| reboots_machines(operation))
-        .flat_map(|operation| operation.entries())
-        .filter(is_own)
-        .any(|entry| entry.phase == MachineOperationPhase::Completed && ends_staging_boot(entry))
-        .then_some(Reboot::Passed)
+    match &entry.recorded_at {
+        Some(time) if Step::Reboot.was_requested(entry) => {
+            let has_staged_another = is_staged && !ends_staging_boot;
+            (!has_staged_another).then_some(Reboot::Requested(time.0))
+        }
+        Some(_) | None => is_staged.then_some(Reboot::Begun(entry.started_at.as_ref()?.0)),
+    }
 }
 
 /// Whether an operation reboots machines that must come back. A shutdown and a restore do not count.

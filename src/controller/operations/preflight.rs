@@ -9,7 +9,7 @@ use ichor_core::common::time::elapsed;
 use ichor_core::machines::change::gate::concerns_others;
 use ichor_core::machines::change::testing::OpenTest;
 use ichor_core::operations::preflight::{self, Facts, Reading, Readings, RunningEndpoint};
-use ichor_core::operations::steps::{StepError, Task, Wait};
+use ichor_core::operations::steps::{Step, StepError, Task, Wait};
 use ichor_core::operations::{Halt, Kind, OperationFacts, Procedure, Report, boots, halted};
 use ichor_core::talos::controllers::NextBoot;
 use ichor_crds::{TalosMachine, TalosOperation};
@@ -21,6 +21,10 @@ use std::time::Duration;
 /// Time limit for reading the objects of Longhorn and CloudNativePG. If they cannot be read in
 /// time, a drain may begin without that check.
 const GUARDS_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Size of the largest cluster whose machines are listed before each reboot into a staged change. A
+/// larger one relies on the store, because the lists would slow down its rollouts.
+const LISTED_MACHINES_MAX: usize = 100;
 
 /// Runs the preflight checks for these tasks. Returns `None` if the tasks may start, and otherwise
 /// the report to write instead. Data is read only for the checks that can block the operation.
@@ -116,6 +120,9 @@ pub async fn waits_before_reboot(
         .iter()
         .filter(|task| preflight::is_about_to_boot_change(task))
         .collect();
+    if due.is_empty() {
+        return Ok(BTreeMap::new());
+    }
     let waits_with = |machines: &[TalosMachine]| -> BTreeMap<String, Wait> {
         let tests = open_tests(context, facts, machines);
         due.iter()
@@ -125,11 +132,15 @@ pub async fn waits_before_reboot(
             })
             .collect()
     };
-    // A cluster may have thousands of machines, so they are listed only if a call is about to be made.
     let cluster = &facts.operation.spec.cluster_ref.name;
     let key = Key::Unsettled(cluster.clone());
     let cached = waits_with(&with_other_machines(context, &facts.machines, &key));
-    if cached.len() == due.len() {
+    let makes_call = due
+        .iter()
+        .any(|task| task.step() == Some(&Step::Reboot) && !cached.contains_key(&task.entry.name));
+    let is_small =
+        || context.machines.find(&Key::Cluster(cluster.clone())).len() <= LISTED_MACHINES_MAX;
+    if !makes_call || !is_small() {
         return Ok(cached);
     }
     let selector = format!("spec.clusterRef.name={cluster}");

@@ -101,11 +101,6 @@ pub(crate) fn update_hold(
 
 /// Whether an update waits for another machine that tests one of its parts in this phase.
 fn waits_in_phase(facts: &Facts, update: &Update, phase: Phase, restores_cluster: bool) -> bool {
-    // The reboot waits by itself. A hold would change the statuses of all machines at each reboot of
-    // a rollout.
-    if staged_hash(&facts.machine) == Some(update.rendered.hash()) {
-        return false;
-    }
     if facts
         .upkeep
         .iter()
@@ -113,10 +108,29 @@ fn waits_in_phase(facts: &Facts, update: &Update, phase: Phase, restores_cluster
     {
         return phase.is_suspect();
     }
-    // The revert of an unproven change returns the machine to what has worked on it.
-    let is_revert =
-        unproven_content(&facts.machine).is_some_and(|own| own.followed_by(update).is_empty());
+    // The revert of an unproven or failed change returns the machine to what has worked on it.
+    let unproven: Vec<_> = unsettled_others(facts)
+        .chain([&facts.machine])
+        .filter_map(unproven_content)
+        .collect();
+    let is_revert = update
+        .parts
+        .iter()
+        .all(|part| unproven.iter().any(|change| change.is_reverted_by(part)));
     !phase.is_in_rollout() && !restores_cluster && !is_revert
+}
+
+/// Whether the gate must know what other machines are testing, because this one is about to get a
+/// configuration.
+///
+/// For an update that is staged already, the reboot waits by itself. A hold would change the statuses
+/// of all machines at each reboot of a rollout.
+pub fn needs_tests(facts: &Facts) -> bool {
+    facts.waiting().is_some()
+        || facts.update().is_some_and(|update| {
+            !update.differences.is_empty()
+                && staged_hash(&facts.machine) != Some(update.rendered.hash())
+        })
 }
 
 /// Holds the machine while another one has a test that `applies` selects. If several do, the first
@@ -126,6 +140,9 @@ fn test_hold(
     applies: impl Fn(&OpenTest) -> bool,
     settings: &Settings,
 ) -> Option<Hold> {
+    if !needs_tests(facts) {
+        return None;
+    }
     let test = facts
         .others
         .tests

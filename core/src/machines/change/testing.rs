@@ -30,6 +30,8 @@ pub struct OpenTest {
     pub content: Content,
     /// How the machine tests them.
     pub phase: Phase,
+    /// Whether the time limit has passed. Only a `Retrial` is still open then.
+    pub is_overdue: bool,
 }
 
 /// How a machine tests its change.
@@ -58,8 +60,8 @@ pub enum Reboot {
     Begun(Timestamp),
     /// The call was recorded at this time.
     Requested(Timestamp),
-    /// The machine is back, and the operation has gone on.
-    Passed,
+    /// The machine was back at this time, and the operation has gone on.
+    Passed(Timestamp),
 }
 
 /// The durations after which a test without a verdict holds nothing any more.
@@ -112,22 +114,29 @@ impl OpenTest {
         let in_operation = match reboot {
             Some(Reboot::Begun(since)) => Some(Sign::new(Phase::BeforeBoot, since)),
             Some(Reboot::Requested(since)) => Some(Sign::new(Phase::Down, since)),
-            Some(Reboot::Passed) => {
-                in_status.take_if(|sign| sign.phase == Phase::HealthyAfterBoot);
+            Some(Reboot::Passed(passed_at)) => {
+                // The status may show the reboot itself for another half minute.
+                in_status.take_if(|sign| {
+                    sign.phase == Phase::HealthyAfterBoot
+                        || (sign.phase == Phase::Down && sign.since <= passed_at)
+                });
                 None
             }
             None => None,
         };
+        // Releases up to 0.10.0 held a correction without a time limit, and upgrading Ichor must not
+        // end such a hold. A status does not show which release has sent the correction.
         let sign = in_status
             .into_iter()
             .chain(in_operation)
-            .find(|sign| !sign.has_expired(change, now, limits))?;
+            .find(|sign| sign.phase == Phase::Retrial || !sign.has_expired(change, now, limits))?;
         Some(Self {
             machine: machine.name_any(),
             label: machine.label(),
             role: machine.spec.role,
             content: change.content.clone(),
             phase: sign.phase,
+            is_overdue: sign.has_expired(change, now, limits),
         })
     }
 
@@ -205,11 +214,6 @@ impl Sign {
     }
 
     fn has_expired(&self, change: &Unproven, now: Timestamp, limits: TestLimits) -> bool {
-        // Releases up to 0.10.0 held a correction without a time limit, and upgrading Ichor must not
-        // end such a hold. A status does not show which release has sent the correction.
-        if self.phase == Phase::Retrial {
-            return false;
-        }
         let limit = if !self.may_fail {
             SETTLES_PER_TRIAL * limits.settle
         } else if change.staged_on.is_some() {

@@ -147,7 +147,7 @@ fn an_operation_shows_a_boot_before_the_machine_does_and_ends_the_test_when_it_g
     let booted = || staged().booted().health("Healthy", 0);
     let draining = |minutes| json!({"phase": "InProgress", "step": "draining", "startedAt": ago(Duration::from_mins(minutes))});
     let requested = json!({"phase": "InProgress", "step": "rebooting", "recordedRequest": "Reboot", "recordedAt": now(), "bootID": STAGING_BOOT});
-    let passed = |boot| json!({"phase": "Completed", "bootID": boot});
+    let passed = |boot| json!({"phase": "Completed", "bootID": boot, "completedAt": ago(Duration::from_mins(1))});
     for (what, worker, request, mut entry, want) in [
         ("planned", staged(), rolling(), json!({"phase": "Pending"}), None),
         ("draining", staged(), rolling(), draining(0), Some(BeforeBoot)),
@@ -156,6 +156,8 @@ fn an_operation_shows_a_boot_before_the_machine_does_and_ends_the_test_when_it_g
         ("requested by a person", staged(), on_machine("reboot", 1), requested, Some(Down)),
         ("a power-off", staged(), on_machine("powerOff", 1), draining(0), None),
         ("passed", booted(), rolling(), passed(STAGING_BOOT), None),
+        ("passed, and its status lags", staged().health("Unreachable", 2), rolling(), passed(STAGING_BOOT), None),
+        ("passed, and silent since", staged().health("Unreachable", 0), rolling(), passed(STAGING_BOOT), Some(Down)),
         ("passed on an earlier boot", booted(), rolling(), passed("boot-1"), Some(HealthyAfterBoot)),
         ("passed, and sick since", booted().health("Unhealthy", 0), rolling(), passed(STAGING_BOOT), Some(SickAfterBoot)),
         ("passed, and changed since", Worker::with(SYSCTL, 0).on_trial(true), rolling(), passed(STAGING_BOOT), Some(OnTrial)),
@@ -173,6 +175,7 @@ fn test_of(patch: &str, phase: Phase) -> OpenTest {
         role: Some(MachineRole::Worker),
         content: unproven_content(&changed(patch)).expect("a record"),
         phase,
+        is_overdue: false,
     }
 }
 
@@ -316,4 +319,49 @@ fn a_reboot_finds_a_failure_from_during_its_drain_unless_that_is_accepted() {
     let blocker = change::gate::boot_blocker(&task.machine, &failed).expect("a blocker");
     facts.operation.spec.accept = vec![blocker.consent.expect("an entry").acceptance()];
     assert!(preflight::wait_before_reboot(&facts, &task, &failed, &[]).is_none());
+}
+
+#[test]
+fn an_overdue_correction_holds_no_requested_rollout() {
+    let (facts, task) = before_call(&rolling(), &entry_of_other(1));
+    let overdue = OpenTest {
+        is_overdue: true,
+        ..test_of(ENV, Retrial)
+    };
+    assert!(preflight::wait_before_reboot(&facts, &task, &[], &[overdue]).is_none());
+}
+
+#[test]
+fn the_wait_of_a_drained_machine_lasts_and_releases_it_for_a_revert() {
+    let (mut facts, _) = before_call(&rolling(), &entry_of_other(1));
+    let entry = &mut facts.operation.status.get_or_insert_default().machines[0];
+    entry.cordoned = Some(true);
+    entry.started_at = ago(Duration::ZERO);
+    let settings = operations::tests::SETTINGS;
+    for _ in 0..2 {
+        let operations::Turn::Continue(tasks) = operations::next(&facts, &settings) else {
+            panic!("the operation has no task");
+        };
+        let wait = preflight::wait_before_reboot(&facts, &tasks[0], &[], &[test_of(ENV, Down)]);
+        let halt = operations::Halt::Wait(wait.expect("a wait"));
+        facts.operation.status = operations::halted(&facts, halt, &settings)
+            .status
+            .or(facts.operation.status);
+        let waiting = Parsed::from(facts.operation.clone());
+        assert_eq!(
+            operations::acting::actor(&facts.machines[0], [], [&waiting]),
+            None
+        );
+    }
+}
+
+#[test]
+fn a_failure_holds_an_upgrade_that_has_installed_for_an_acceptance() {
+    let (_, mut task) = before_call(&rolling(), &entry_of_other(1));
+    task.entry.recorded_request = Some("Install".to_owned());
+    assert!(!preflight::needs_preflight(&task));
+    task.machine = Worker(task.machine)
+        .condition("UnsafeToReboot", "True", "ChangeFailed", 0)
+        .0;
+    assert!(preflight::needs_preflight(&task));
 }

@@ -40,7 +40,8 @@ pub fn needs_preflight(task: &Task) -> bool {
     let would_boot_failure = task.terms.is_rollout
         && task.reboots()
         && task.terms.staged.is_none()
-        && entry.recorded_request.is_none()
+        && entry.recorded_at.is_none()
+        && !Step::Reboot.was_requested(entry)
         && entry.step.as_deref() != Some(Step::Uncordon.id())
         && LastChange::of(&task.machine).unsafe_to_reboot.is_some();
     entry.phase == MachineOperationPhase::Pending

@@ -174,6 +174,7 @@ impl World {
     }
 
     pub fn repair(&mut self, index: usize) {
+        self.note_repair(index);
         let machine = &mut self.machines[index];
         let repaired = |value: Value| if value.is_bad() { Value::Absent } else { value };
         machine.runs = Patches(machine.runs.0.map(repaired));

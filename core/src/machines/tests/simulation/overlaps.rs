@@ -267,6 +267,27 @@ fn one_failed_read_of_the_log_does_not_confirm_a_kubelet_setting_that_talos_cann
 }
 
 #[test]
+fn an_upgrade_that_waits_for_a_test_does_not_boot_the_change_after_its_revert() {
+    let mut world = World::of_size(0, Size::outside(3, 0));
+    world.fixed_order = Some(&[]);
+    world.happen(Edit(Env, Sickens));
+    world.run(1);
+    world.happen(Upgrade);
+    while world.request(0).is_none() {
+        world.work(vec![Operations]);
+    }
+    world.happen(Reboot(2));
+    world.run(2);
+    world.happen(Edit(Env, Absent));
+    world.happen(Repair);
+    for _ in 0..30 {
+        world.run(1);
+        world.require(world.broken().is_empty(), "the reverted change was booted");
+    }
+    assert!(world.machines.iter().all(|machine| machine.is_upgraded));
+}
+
+#[test]
 fn work_that_does_not_overlap_waits_for_no_test() {
     let mut world = World::new(0);
     for event in [

@@ -200,6 +200,8 @@ fn the_reboot_policy_leaves_a_machine_that_waits_for_a_stuck_control_plane() {
             Do(Repair),
             Run(4),
             Do(Edit(Env, Good)),
+            First(&[Machine(0)]),
+            Do(Reboot(1)),
         ],
     );
 }

@@ -34,7 +34,8 @@ pub struct Failure {
     began_at: Duration,
     /// Rounds since then in which Ichor ran, and no operation waited for the machine.
     age: usize,
-    /// Whether a person has booted the machine, and the store does not show that yet.
+    /// Whether the store does not show its boot yet, and no operation could know of the failure: a
+    /// person has booted the machine, or has repaired it before its first reading.
     is_unseen_boot: bool,
 }
 
@@ -54,6 +55,16 @@ impl World {
                 age: 0,
                 is_unseen_boot: way == Way::BootByPerson,
             });
+        }
+    }
+
+    /// Notes that a person has repaired a machine, so that its operation finds it healthy.
+    pub fn note_repair(&mut self, index: usize) {
+        let machine = &mut self.machines[index];
+        let is_unread = machine.object.boot_id() != Some(&machine.boot.to_string())
+            && !is_silent(&machine.object);
+        if let Some(failure) = &mut machine.failure {
+            failure.is_unseen_boot |= is_unread;
         }
     }
 

@@ -11,6 +11,7 @@ use super::upgrade::{
 };
 use crate::cluster::etcd::Etcd;
 use crate::common::time::elapsed;
+use crate::last_change::LastChange;
 use crate::operations::steps::action::Decision;
 use crate::operations::steps::baseline::Baseline;
 use crate::operations::steps::declaration::{Declaration, Purpose};
@@ -18,7 +19,7 @@ use crate::operations::steps::effect::{LOST_CONFIGURATION, WaitState, has_finish
 use crate::operations::steps::error::StepError;
 use crate::operations::steps::reader::{Contact, Proof, Reader, Report};
 use crate::operations::steps::rules::CallingStep;
-use crate::operations::steps::task::{Progress, Task};
+use crate::operations::steps::task::{Progress, State, Task};
 use crate::talos::calls::{Cause, EtcdAnswer, InstallCall, Method, Order, Power, Stage};
 use crate::talos::effect::{Call, Effect};
 use crate::talos::presence::Presence;
@@ -208,6 +209,12 @@ fn reboot<F>(task: &Task, machine: Machine<F>) -> Decision<F> {
     let boot_id = required_boot_id(&report)?;
     if let Some(progress) = baseline.interim_progress(task) {
         return Ok(progress.into());
+    }
+    // A wait has cleared the start of the task, and changes have not given way to it since. So the
+    // start is stored before the operation looks at other machines for the last time
+    // [one-test-at-a-time].
+    if task.entry.started_at.is_none() && LastChange::of(&task.machine).newly_staged().is_some() {
+        return Ok(task.in_progress(State::Advanced).into());
     }
     let uses_upgrade_call = software
         .is_some_and(|software| software.installation.is_none() && !software.uses_lifecycle_api());
