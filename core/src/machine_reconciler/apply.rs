@@ -14,14 +14,17 @@ use super::turns::{self, with_rollout};
 use super::writer::{Response, Writer};
 use crate::Next;
 use crate::common::status::spec_changed;
+use crate::common::text::{LINE_MAX, shorten};
 use crate::last_change::{ChangeState, staged_hash};
 use crate::machines::{
     ApplyPlan, Comparison, ConfirmPlan, Facts, Report, record_answers, report_gate,
-    report_operation, report_refusal, report_turn, tries_api_server,
+    report_operation, report_refusal, report_turn, report_wait, tries_api_server,
 };
 use crate::operations::beside::operation_on;
 use crate::talos::calls::Answer;
+use crate::talos::halt::Wait;
 use ichor_crds::TalosMachineStatus;
+use ichor_crds::conditions::machine::CHANGE_PENDING;
 use kube::ResourceExt as _;
 
 /// Sends a changed configuration, or reports that the machine must wait for its turn.
@@ -120,7 +123,21 @@ async fn send<W: Writer>(
         // it since.
         return Ok(Sent::Outdated);
     }
-    if let Some(waits) = give_way(process, facts, plan, status_before).await? {
+    // A record without its call would look like a failed try, so a failed read gives way, too.
+    let waits = give_way(process, facts, plan, status_before)
+        .await
+        .unwrap_or_else(|error| {
+            let text = format!(
+                "the change begins when Ichor can read the operations of the cluster: {error:#}"
+            );
+            let wait = Wait::new(CHANGE_PENDING, shorten(&text, LINE_MAX));
+            Some(report_wait(
+                &before_call(facts, status_before),
+                wait,
+                process.settings(),
+            ))
+        });
+    if let Some(waits) = waits {
         return Ok(Sent::GaveWay(Box::new(waits)));
     }
     Ok(Sent::Called(process.send(plan).await))

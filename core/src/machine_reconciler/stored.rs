@@ -10,7 +10,7 @@ use crate::machines::{
     reboot_since,
 };
 use crate::operations::acting::{
-    actor, entry_with_stop, expects_return, joins_as_replacement, last_power_off,
+    actor, entry_with_stop, expects_return, joins_as_replacement, last_power_off, waits_before_boot,
 };
 use crate::operations::awaits_endpoint;
 use crate::operations::beside::operation_on;
@@ -69,6 +69,7 @@ pub fn facts(process: &impl Process, machine: &TalosMachine) -> Facts {
         replaces: joins_as_replacement(machine, operations()),
         restore_awaits_endpoint: operations()
             .any(|operation| awaits_endpoint(operation) == Some(&name)),
+        waits_before_boot: operations().any(|operation| waits_before_boot(operation, machine)),
         operation_beside: operation_on(&control_planes, operations().map(|operation| &**operation)),
     };
     let mut facts = Facts {

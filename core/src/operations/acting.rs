@@ -50,7 +50,8 @@ pub fn actor<'a>(
     let cluster = machine.spec.cluster_ref.as_ref();
     let acting = operations.into_iter().filter(|operation| {
         cluster == Some(&operation.spec.cluster_ref)
-            && !awaits_change(operation, machine)
+            && !awaits_trial(operation, machine)
+            && !waits_before_boot(operation, machine)
             && match awaits_endpoint(operation) {
                 // A restore that waits for the endpoint releases only the restored machine, so that
                 // a configuration change can repair its VIP.
@@ -63,28 +64,31 @@ pub fn actor<'a>(
     Some(Actor::Operation(first.name_any()))
 }
 
-/// Whether an operation waits for a change, and leaves its machine open for a revert meanwhile.
-/// Otherwise, it would boot a change that the user has taken back.
-///
-/// It waits for the trial of the machine before its first step [trial-before-stop]. Or it is a
-/// rollout that waits before it boots a staged change [one-test-at-a-time]. The reboot policy needs no
-/// release, because it skips a machine whose objects have changed.
-fn awaits_change(operation: &TalosOperation, machine: &TalosMachine) -> bool {
-    if waiting_reason(operation) != Some(CHANGE_PENDING) {
-        return false;
-    }
-    let begun = operation.entries().iter().find(|entry| {
+/// Whether an operation waits for the trial of a machine, and has not begun to work on it. Such an
+/// operation leaves the machine open for a revert, so that it does not boot a change that the user
+/// has taken back [trial-before-stop].
+fn awaits_trial(operation: &TalosOperation, machine: &TalosMachine) -> bool {
+    let has_begun = operation.entries().iter().any(|entry| {
         entry.name == machine.name_any() && entry.phase != MachineOperationPhase::Pending
     });
-    match begun {
-        None => trial_record(machine).is_some(),
-        Some(entry) => {
-            Kind::of(&operation.spec).is_rollout()
-                && !is_policy_reboot(operation)
+    waiting_reason(operation) == Some(CHANGE_PENDING)
+        && !has_begun
+        && trial_record(machine).is_some()
+}
+
+/// Whether a rollout has begun to work on a machine, and waits before it boots the staged change
+/// [one-test-at-a-time]. It leaves the machine open for a revert, too. The reboot policy does not need
+/// that, because it skips a machine whose objects have changed.
+pub fn waits_before_boot(operation: &TalosOperation, machine: &TalosMachine) -> bool {
+    waiting_reason(operation) == Some(CHANGE_PENDING)
+        && Kind::of(&operation.spec).is_rollout()
+        && !is_policy_reboot(operation)
+        && staged_hash(machine).is_some()
+        && operation.entries().iter().any(|entry| {
+            machine.metadata.name.as_ref() == Some(&entry.name)
+                && entry.phase == MachineOperationPhase::InProgress
                 && entry.recorded_at.is_none()
-                && staged_hash(machine).is_some()
-        }
-    }
+        })
 }
 
 /// Returns the entry of a machine in the status of `actor`, if `actor` has recorded a call that stops

@@ -149,10 +149,10 @@ fn test_hold(
         .iter()
         .filter(|test| applies(test))
         .min_by_key(|test| &test.machine)?;
-    let text = format!("{}, so this machine waits", test.describe());
+    let message = format!("{}, so this machine waits", test.describe());
     Some(Hold::time(
         reason::CLUSTER_TRANSITIONING,
-        text,
+        message,
         settings.recheck,
     ))
 }

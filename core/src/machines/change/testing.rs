@@ -5,6 +5,7 @@
 //! machine tests its recorded parts. `gate` holds updates and first configurations for such a test,
 //! and `operations::preflight` holds reboots.
 
+use crate::MachineExt as _;
 use crate::common::time::elapsed;
 use crate::last_change::{ChangeState, Content, LastChange, Unproven, Verdict};
 use crate::talos::membership::{health, is_powered_off};
@@ -251,7 +252,13 @@ fn sign_in_status(machine: &TalosMachine, last: &LastChange) -> Option<Sign> {
         } else {
             Health::OlderFault
         };
-        (health, since)
+        // An edit that a sick machine gets delays its verdict.
+        (
+            health,
+            machine
+                .applied_at()
+                .map_or(since, |applied_at| since.max(applied_at)),
+        )
     });
     if last.was_staged() {
         let (health, since) = health?;
@@ -293,10 +300,13 @@ fn sign_of_applied(
     };
     let is_correction = last.record.verdict() == Some(&Verdict::Retrying);
     let Some(trial) = last.trial.as_deref() else {
-        if is_correction && last.state() == ChangeState::Unanswered {
+        // A call that was not sent has no trial, but its record stays.
+        let is_trying = last.state() == ChangeState::Trying;
+        if is_correction && (is_trying || last.state() == ChangeState::Unanswered) {
             return Some(Sign::new(Phase::BeforeRetrial, since));
         }
-        return (is_failing && !is_powered_off(machine)).then(|| Sign::new(Phase::Down, since));
+        return (is_trying || (is_failing && !is_powered_off(machine)))
+            .then(|| Sign::new(Phase::Down, since));
     };
     if is_correction {
         return Some(Sign::new(Phase::Retrial, since));

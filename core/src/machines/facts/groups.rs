@@ -111,6 +111,8 @@ pub struct Requests {
     pub restore_awaits_endpoint: bool,
     /// The name of an operation that is working on another control plane.
     pub operation_beside: Option<String>,
+    /// Whether a rollout has the machine in progress, and waits before it boots the staged change.
+    pub waits_before_boot: bool,
 }
 
 /// What the patches, storages and secrets of a machine's cluster declare.

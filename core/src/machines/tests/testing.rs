@@ -26,6 +26,7 @@ impl Worker {
         let mut worker = Self(changed(patch));
         let record = worker.status().unproven_change.get_or_insert_default();
         record.recorded_at = ago(Duration::from_mins(minutes_ago));
+        worker.status().applied_at = ago(Duration::from_mins(minutes_ago));
         worker.health("Healthy", 10_000)
     }
 
@@ -71,6 +72,16 @@ impl Worker {
         self
     }
 
+    fn trying(mut self) -> Self {
+        self.status().network_try = Some(Box::default());
+        self
+    }
+
+    fn edited(mut self) -> Self {
+        self.status().applied_at = ago(Duration::ZERO);
+        self
+    }
+
     fn booted(mut self) -> Self {
         self.status().boot_id = Some("boot-3".to_owned());
         self
@@ -101,6 +112,7 @@ fn a_machine_tests_its_change_until_the_verdict_or_the_time_limit() {
         ("accepted", applied(2).health("Unhealthy", 1).verdict("Accepted"), None),
         ("a correction, as an earlier release has held it", applied(5000).on_trial(true).verdict("Retrying"), Some(Retrial)),
         ("a correction whose call was lost", applied(9).unanswered().verdict("Retrying"), Some(BeforeRetrial)),
+        ("a try whose call was lost", applied(1).trying(), Some(Down)),
         ("staged", staged(), None),
         ("staged, and sick on the same boot", staged().health("Unhealthy", 0), None),
         ("staged days ago, and silent", staged().health("Unreachable", 0), Some(Down)),
@@ -110,6 +122,7 @@ fn a_machine_tests_its_change_until_the_verdict_or_the_time_limit() {
         ("booted", staged().booted().health("Healthy", 0), Some(HealthyAfterBoot)),
         ("booted, and healthy for long", staged().booted().health("Healthy", 3), None),
         ("booted and sick", staged().booted().health("Unhealthy", 29), Some(SickAfterBoot)),
+        ("booted and sick, with a late edit", staged().booted().health("Unhealthy", 40).edited(), Some(SickAfterBoot)),
         ("booted, and sick before", Worker::with(ENV, 1).booted().health("Unhealthy", 2), None),
         ("booted a correction", Worker::with(ENV, 1).booted().health("Unhealthy", 2).verdict("Retrying"), Some(Down)),
     ] {

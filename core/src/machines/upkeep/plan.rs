@@ -39,6 +39,7 @@ pub enum Change<C> {
 
 /// A changed configuration for a machine, with `C` as the connection on which the machine was just read [same-connection].
 #[derive(Debug)]
+#[allow(clippy::struct_excessive_bools, reason = "they are independent")]
 pub struct ApplyPlan<C> {
     /// The connection.
     pub connection: C,

@@ -36,7 +36,7 @@ pub(super) enum Step<'a> {
     Nothing,
     /// It waits.
     Wait(Hold),
-    /// It waits, and drops the failed change that it has staged.
+    /// It waits, and drops the failed or outdated change that it has staged.
     Drop(Hold),
     /// It is waiting for another machine, whose change began this long ago.
     Turn(Duration),
@@ -98,7 +98,12 @@ fn change<'a>(facts: &'a Facts, settings: &Settings) -> Step<'a> {
     let hold = obstacle(&RULES_BEFORE_DRY_RUN, facts, upkeep, settings)
         .or_else(|| obstacle(&RULES_AFTER_DRY_RUN, facts, upkeep, settings));
     if let Some(hold) = hold {
-        let drops = gate::has_staged_outdated_failure(facts, update)
+        // A rollout waits until an outdated staged change is replaced, and may be what this hold waits for.
+        let delays_rollout = facts.requests.waits_before_boot
+            && ChangeState::of(&facts.machine) == ChangeState::Staged
+            && recorded_staged_hash(facts) != Some(update.rendered.hash());
+        let drops = (gate::has_staged_outdated_failure(facts, update)
+            || (delays_rollout && arrival(facts) == Arrival::Pending))
             && may_replace_staged(facts, upkeep, settings)
             && facts.objects.edits_end_in.is_none();
         return if drops {

@@ -2,7 +2,7 @@
 //! [one-test-at-a-time].
 
 use super::events::Event::{Accept, AddMachine, Edit, Reboot, Repair, Rolling, Upgrade};
-use super::patches::Setting::{Env, Kubelet, Link, Sysctl};
+use super::patches::Setting::{Env, Kubelet, Link, Remedy, Sysctl};
 use super::patches::Value::{Absent, Good, Kills, Sickens, Stalls, Unusable};
 use super::scenario::Fault::{Fails, OldOperations, Stale};
 use super::scenario::Step::{Do, First, InVain, Inject, OnlyWorkers, Run};
@@ -285,6 +285,50 @@ fn an_upgrade_that_waits_for_a_test_does_not_boot_the_change_after_its_revert() 
         world.require(world.broken().is_empty(), "the reverted change was booted");
     }
     assert!(world.machines.iter().all(|machine| machine.is_upgraded));
+}
+
+#[test]
+fn a_control_plane_that_cannot_stage_a_revert_drops_its_change_for_an_upgrade() {
+    let mut world = World::of_size(0, Size::outside(3, 0));
+    world.fixed_order = Some(&[]);
+    world.happen(Edit(Env, Sickens));
+    world.run(1);
+    world.happen(Upgrade);
+    while world.request(0).is_none() {
+        world.work(vec![Operations]);
+    }
+    world.happen(Edit(Env, Good));
+    // Another control plane does not run, so the first one may not stage the correction.
+    world.machines[2].runs.0[Sysctl as usize] = Stalls;
+    world.work(vec![Machine(2)]);
+    world.run(6);
+    assert!(world.machines[0].is_upgraded && !world.machines[0].runs.harm());
+}
+
+#[test]
+fn a_trial_that_has_failed_proves_nothing_when_a_reboot_repairs_its_machine() {
+    play(&[
+        OnlyWorkers,
+        Do(Edit(Sysctl, Unusable)),
+        Run(6),
+        Do(Edit(Env, Good)),
+        Do(Edit(Sysctl, Sickens)),
+        Do(Edit(Remedy, Good)),
+        Do(Rolling(true)),
+        Run(20),
+        Do(Edit(Sysctl, Unusable)),
+        Run(3),
+    ]);
+}
+
+#[test]
+fn a_failed_read_of_the_operations_leaves_no_record_of_a_try() {
+    let mut world = World::of_size(0, Size::outside(1, 0));
+    world.injected = vec![Fails(0, "live_operations")];
+    world.happen(Edit(Link, Good));
+    world.run(4);
+    assert_eq!(world.injected, []);
+    assert_eq!(world.machines[0].saved, world.patches);
 }
 
 #[test]

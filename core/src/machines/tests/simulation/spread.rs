@@ -74,7 +74,7 @@ impl World {
         for machine in &mut self.machines {
             let stored = machine.stale.as_ref().unwrap_or(&machine.object);
             let is_seen = stored.boot_id() == Some(&machine.boot.to_string())
-                || (machine.runs.kill() && is_silent(stored));
+                || (machine.runs.kill() && is_silent(stored) && is_silent(&machine.object));
             if let Some(failure) = &mut machine.failure {
                 failure.is_unseen_boot &= !is_seen;
             }

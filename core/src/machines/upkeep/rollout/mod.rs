@@ -202,6 +202,7 @@ impl Rollout {
         let trial = judge_trial(&trial_facts, settings.settle).result(&trial_facts, settings);
         let was_judged = current.is_judged;
         current.is_judged = trial == Trial::Failed && current.has_verdict(facts);
+        current.has_failed |= current.is_judged;
         if current.is_judged && !was_judged {
             self.waiting.wake(BATCH);
         }
@@ -214,7 +215,8 @@ impl Rollout {
                 .is_some_and(|failure| {
                     failure == Failure::Undone || runs_other_configuration(facts)
                 });
-            let is_sick = is_silent_or_unhealthy(facts) || may_not_boot(facts);
+            let is_sick =
+                current.has_failed || is_silent_or_unhealthy(facts) || may_not_boot(facts);
             self.learn(current, !is_undone && !is_sick);
         }
         trial

@@ -50,6 +50,8 @@ pub(super) struct Current {
     pub(super) may_be_unsent: bool,
     /// Whether its trial has failed, and its status tells the gate all that follows from this.
     pub(super) is_judged: bool,
+    /// Whether its trial has failed at any time. A recovery may have other causes than the change.
+    pub(super) has_failed: bool,
     /// The record of its try, until the store shows it.
     pub(super) unseen_try: Option<TryRecord>,
     /// Whether the store may lack the record of the trial. Without it, nothing reads whether Talos can use the change.
@@ -73,6 +75,7 @@ impl Current {
             is_rebooted: false,
             may_be_unsent: false,
             is_judged: false,
+            has_failed: false,
             unseen_try: None,
             awaits_record: false,
             doubts: 0,
