@@ -30,6 +30,8 @@ pub(super) struct Observation<'a> {
     pub(super) awaited: Awaited,
     /// Whether an operation has told the machine to reboot, power off or reset, and waits for it.
     pub(super) is_stopping: bool,
+    /// Whether a failed controller has yet to run with the machine's current configuration.
+    pub(super) awaits_controller: bool,
     /// Whether the machine has not responded since Ichor has powered it off.
     pub(super) is_left_off: bool,
     /// When the power-off began that has ended the machine's last boot.
@@ -112,6 +114,7 @@ impl<'a> Observation<'a> {
             unhealthy_since: health_since(facts, "False"),
             awaited,
             is_stopping: facts.requests.is_awaited && facts.requests.was_told_to_stop,
+            awaits_controller: defects::usability(facts) == defects::Usability::Undecided,
             is_left_off,
             power_off_began_at: facts.requests.power_off_began_at,
             compared,

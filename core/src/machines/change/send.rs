@@ -306,8 +306,13 @@ impl Sending<'_> {
         let follows_revert = self.earlier.is_empty()
             && self.mode == Mode::Apply
             && matches!(self.trial, Trial::Watched(_));
+        // So may a repair by hand, which shows only when Talos restarts the failed controller.
+        let follows_repair = self.mode == Mode::Apply
+            && self.seen.awaits_controller
+            && !self.earlier.parts().is_empty()
+            && self.earlier.missing_before(self.update) == self.earlier;
         let mut content = self.earlier.followed_by(self.update);
-        if !follows_revert {
+        if !follows_revert && !follows_repair {
             content = content.limited_to_sections_of(&self.earlier);
         }
         let content = self.with_tags_until_boot(content);

@@ -128,7 +128,7 @@ impl Worker {
             .machine
             .status
             .iter()
-            .flat_map(|status| status.applied_hash.clone())
+            .filter_map(|status| status.applied_hash.clone())
             .collect();
         if self.has_pending_pod {
             running(&mut facts).health.unmet = vec!["staticPods: pending".to_owned()];

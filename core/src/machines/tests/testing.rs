@@ -98,7 +98,7 @@ impl Worker {
 fn a_machine_tests_its_change_until_the_verdict_or_the_time_limit() {
     let applied = |minutes| Worker::with(SYSCTL, minutes);
     let staged = || Worker::with(ENV, 5000);
-    for (what, worker, want) in [
+    for (what, worker, want) in vec![
         ("alone on trial", applied(0).on_trial(true), Some(OnTrial)),
         ("its verdict is late", applied(29).on_trial(true), Some(OnTrial)),
         ("overdue", applied(30).on_trial(true), None),
@@ -161,7 +161,7 @@ fn an_operation_shows_a_boot_before_the_machine_does_and_ends_the_test_when_it_g
     let draining = |minutes| json!({"phase": "InProgress", "step": "draining", "startedAt": ago(Duration::from_mins(minutes))});
     let requested = json!({"phase": "InProgress", "step": "rebooting", "recordedRequest": "Reboot", "recordedAt": now(), "bootID": STAGING_BOOT});
     let passed = |boot| json!({"phase": "Completed", "bootID": boot, "completedAt": ago(Duration::from_mins(1))});
-    for (what, worker, request, mut entry, want) in [
+    for (what, worker, request, mut entry, want) in vec![
         ("planned", staged(), rolling(), json!({"phase": "Pending"}), None),
         ("draining", staged(), rolling(), draining(0), Some(BeforeBoot)),
         ("overdue", staged(), rolling(), draining(31), None),

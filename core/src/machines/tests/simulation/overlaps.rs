@@ -9,6 +9,7 @@ use super::scenario::Step::{Do, First, InVain, Inject, OnlyWorkers, Run};
 use super::scenario::{play, play_with};
 use super::schedule::Work::{Machine, Operations};
 use super::world::{Size, World};
+use crate::last_change::unproven_content;
 
 #[test]
 fn the_policy_does_not_boot_a_setting_that_a_worker_has_on_trial() {
@@ -322,6 +323,29 @@ fn a_trial_that_has_failed_proves_nothing_when_a_reboot_repairs_its_machine() {
 }
 
 #[test]
+fn what_a_machine_gets_right_after_its_repair_is_recorded() {
+    // Talos restarts the failed controller after pauses of several lengths.
+    for rounds in 1..6 {
+        let mut world = World::of_size(0, Size::outside(1, 0));
+        world.happen(Edit(Sysctl, Unusable));
+        world.run(4);
+        world.happen(Edit(Sysctl, Kills));
+        world.happen(Edit(Kubelet, Unusable));
+        world.run(3);
+        world.happen(Edit(Sysctl, Absent));
+        world.run(rounds);
+        world.happen(Repair);
+        world.run(3);
+        let record = unproven_content(&world.machines[0].object).map(|change| change.paths());
+        let has_kubelet = record
+            .iter()
+            .flatten()
+            .any(|path| path.starts_with("machine.kubelet"));
+        world.require(has_kubelet, "the setting has no record");
+    }
+}
+
+#[test]
 fn a_failed_read_of_the_operations_leaves_no_record_of_a_try() {
     let mut world = World::of_size(0, Size::outside(1, 0));
     world.injected = vec![Fails(0, "live_operations")];
@@ -346,7 +370,7 @@ fn work_that_does_not_overlap_waits_for_no_test() {
             world.run(1);
             let statuses = format!(
                 "{:?} {:?}",
-                Vec::from_iter(world.objects()),
+                world.objects().collect::<Vec<_>>(),
                 world.operations
             );
             world.require(!statuses.contains("the same change"), "a needless wait");
