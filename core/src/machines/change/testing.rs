@@ -52,6 +52,8 @@ pub enum Phase {
     SickAfterBoot,
     /// The machine is rebooting, silent or unhealthy, and may run the change.
     Down,
+    /// An operation has passed the machine, whose status still shows it as down.
+    Returned,
 }
 
 /// How far an operation has got with the reboot of a machine into its recorded change.
@@ -116,11 +118,13 @@ impl OpenTest {
             Some(Reboot::Begun(since)) => Some(Sign::new(Phase::BeforeBoot, since)),
             Some(Reboot::Requested(since)) => Some(Sign::new(Phase::Down, since)),
             Some(Reboot::Passed(passed_at)) => {
-                // The status may show the reboot itself for another half minute.
-                in_status.take_if(|sign| {
-                    sign.phase == Phase::HealthyAfterBoot
-                        || (sign.phase == Phase::Down && sign.since <= passed_at)
-                });
+                in_status.take_if(|sign| sign.phase == Phase::HealthyAfterBoot);
+                if let Some(sign) = &mut in_status
+                    && sign.phase == Phase::Down
+                    && sign.since <= passed_at
+                {
+                    sign.phase = Phase::Returned;
+                }
                 None
             }
             None => None,
@@ -145,7 +149,7 @@ impl OpenTest {
     pub fn describe(&self) -> String {
         let name = &self.label;
         match self.phase {
-            Phase::Trial | Phase::HealthyAfterBoot => {
+            Phase::Trial | Phase::HealthyAfterBoot | Phase::Returned => {
                 format!("machine {name} must first stay healthy with the same change")
             }
             Phase::Retrial | Phase::BeforeRetrial => format!(
@@ -169,7 +173,25 @@ impl Phase {
     pub(crate) fn is_suspect(self) -> bool {
         match self {
             Self::Retrial | Self::BeforeRetrial | Self::SickAfterBoot => true,
-            Self::Trial | Self::BeforeBoot | Self::HealthyAfterBoot | Self::Down => false,
+            Self::Trial
+            | Self::BeforeBoot
+            | Self::HealthyAfterBoot
+            | Self::Down
+            | Self::Returned => false,
+        }
+    }
+
+    /// Whether a rollout waits before it boots the same parts. Two operations must not wait for each
+    /// other before either has made its call, and none waits for a machine that it has passed.
+    pub(crate) fn holds_reboots(self) -> bool {
+        match self {
+            Self::Trial
+            | Self::Retrial
+            | Self::BeforeRetrial
+            | Self::HealthyAfterBoot
+            | Self::SickAfterBoot
+            | Self::Down => true,
+            Self::BeforeBoot | Self::Returned => false,
         }
     }
 
@@ -181,7 +203,8 @@ impl Phase {
             | Self::BeforeBoot
             | Self::HealthyAfterBoot
             | Self::SickAfterBoot
-            | Self::Down => false,
+            | Self::Down
+            | Self::Returned => false,
         }
     }
 }

@@ -6,7 +6,8 @@ use super::*;
 use crate::last_change::unproven_content;
 use crate::machines::change::gate::{concerns_others, is_unsettled};
 use crate::machines::change::testing::Phase::{
-    BeforeBoot, BeforeRetrial, Down, HealthyAfterBoot, Retrial, SickAfterBoot, Trial as OnTrial,
+    BeforeBoot, BeforeRetrial, Down, HealthyAfterBoot, Retrial, Returned, SickAfterBoot,
+    Trial as OnTrial,
 };
 use crate::machines::change::testing::{OpenTest, Phase};
 use crate::operations::boots::open_tests;
@@ -169,7 +170,7 @@ fn an_operation_shows_a_boot_before_the_machine_does_and_ends_the_test_when_it_g
         ("requested by a person", staged(), on_machine("reboot", 1), requested, Some(Down)),
         ("a power-off", staged(), on_machine("powerOff", 1), draining(0), None),
         ("passed", booted(), rolling(), passed(STAGING_BOOT), None),
-        ("passed, and its status lags", staged().health("Unreachable", 2), rolling(), passed(STAGING_BOOT), None),
+        ("passed, and its status lags", staged().health("Unreachable", 2), rolling(), passed(STAGING_BOOT), Some(Returned)),
         ("passed, and silent since", staged().health("Unreachable", 0), rolling(), passed(STAGING_BOOT), Some(Down)),
         ("passed on an earlier boot", booted(), rolling(), passed("boot-1"), Some(HealthyAfterBoot)),
         ("passed, and sick since", booted().health("Unhealthy", 0), rolling(), passed(STAGING_BOOT), Some(SickAfterBoot)),
@@ -245,6 +246,7 @@ fn each_phase_holds_the_ways_that_nothing_else_orders() {
         (HealthyAfterBoot, [true, false, true, true]),
         (SickAfterBoot, [true, true, true, true]),
         (Down, [true, false, true, true]),
+        (Returned, [true, false, true, false]),
     ] {
         let holds = |tested: &str, staged: &str| {
             let test = || test_of(tested, phase);

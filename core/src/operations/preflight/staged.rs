@@ -6,7 +6,7 @@ use crate::config::image::Installer;
 use crate::config::sections;
 use crate::last_change::{ChangeState, LastChange, trial_record, unproven_content};
 use crate::machines::change::gate;
-use crate::machines::change::testing::{OpenTest, Phase};
+use crate::machines::change::testing::OpenTest;
 use crate::machines::staged_warning;
 use crate::operations::reboot_policy::is_policy_reboot;
 use crate::operations::steps::Step;
@@ -97,11 +97,7 @@ fn delays_reboot(operation: &TalosOperation, machine: &TalosMachine, test: &Open
             });
     // Only the reboot policy has waited for a correction without a limit in earlier releases.
     let has_expired = test.is_overdue && !is_policy_reboot(operation);
-    // Two operations must not wait for each other before either has made its call.
-    test.machine != name
-        && test.phase != Phase::BeforeBoot
-        && !has_begun_in_same_batch
-        && !has_expired
+    test.machine != name && test.phase.holds_reboots() && !has_begun_in_same_batch && !has_expired
 }
 
 /// Warns if a reboot starts a version of Talos that an earlier upgrade has installed, unless this
