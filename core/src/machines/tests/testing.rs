@@ -380,3 +380,27 @@ fn a_failure_holds_an_upgrade_that_has_installed_for_an_acceptance() {
         .0;
     assert!(preflight::needs_preflight(&task));
 }
+
+#[test]
+fn only_a_wait_for_another_machine_drops_a_staged_change_for_a_rollout() {
+    let edited = ENV.replace('b', "c");
+    let mut staging = member(joined("controlplane"), "", ENV);
+    staging.machine.status = Some(sent(&staging).report.status);
+    for (is_awaited, is_refused, want) in [
+        (true, false, true),
+        (false, false, false),
+        (true, true, false),
+    ] {
+        let mut facts = member(staging.machine.clone(), "", &edited);
+        facts.others.control_planes = vec![upkeep::stopped(2)];
+        facts.requests.waits_before_boot = is_awaited;
+        if is_refused {
+            upkeep::upkeep(&mut facts).dry_run = Some(DryRun::Failed("no".to_owned()));
+        }
+        assert_eq!(
+            matches!(plan(&facts), Plan::Confirm(_)),
+            want,
+            "{is_awaited} {is_refused}"
+        );
+    }
+}

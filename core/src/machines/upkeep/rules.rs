@@ -98,12 +98,8 @@ fn change<'a>(facts: &'a Facts, settings: &Settings) -> Step<'a> {
     let hold = obstacle(&RULES_BEFORE_DRY_RUN, facts, upkeep, settings)
         .or_else(|| obstacle(&RULES_AFTER_DRY_RUN, facts, upkeep, settings));
     if let Some(hold) = hold {
-        // A rollout waits until an outdated staged change is replaced, and may be what this hold waits for.
-        let delays_rollout = facts.requests.waits_before_boot
-            && ChangeState::of(&facts.machine) == ChangeState::Staged
-            && recorded_staged_hash(facts) != Some(update.rendered.hash());
         let drops = (gate::has_staged_outdated_failure(facts, update)
-            || (delays_rollout && arrival(facts) == Arrival::Pending))
+            || delays_rollout(facts, update, &hold))
             && may_replace_staged(facts, upkeep, settings)
             && facts.objects.edits_end_in.is_none();
         return if drops {
@@ -124,6 +120,17 @@ fn change<'a>(facts: &'a Facts, settings: &Settings) -> Step<'a> {
     } else {
         Step::Stage(update)
     }
+}
+
+/// Whether a rollout waits until the machine has replaced its outdated staged change, while `hold` waits for another machine. That one may
+/// in turn wait for the rollout. A rollout does not wait for a hold that needs a person, so it could reboot before a drop is recorded.
+fn delays_rollout(facts: &Facts, update: &Update, hold: &Hold) -> bool {
+    facts.requests.waits_before_boot
+        && hold.reason == reason::CLUSTER_TRANSITIONING
+        && hold.awaits.is_empty()
+        && ChangeState::of(&facts.machine) == ChangeState::Staged
+        && arrival(facts) == Arrival::Pending
+        && recorded_staged_hash(facts) != Some(update.rendered.hash())
 }
 
 /// `ConfigDiffFailed`: "node returned unreadable config, possibly mid-boot"; `RenderFailed`: "patch, cluster or registry Secret edited" (record
