@@ -1,6 +1,7 @@
 //! What the machines of the simulation respond to their reconciler.
 
 use super::api_server::OpenRecord;
+use super::patches::{Patches, Value};
 use super::scenario::Fault;
 use super::spread::Way;
 use super::world::World;
@@ -95,6 +96,10 @@ impl World {
         machine.set_status(Some(status));
         machine.is_installed = true;
         machine.saved = wanted;
+        let parts = wanted.parts_since(Patches::default());
+        machine
+            .excused
+            .extend(parts.filter(|part| part.1 == Value::Unusable));
         self.boot(index, Way::Install);
     }
 

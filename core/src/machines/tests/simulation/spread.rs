@@ -48,7 +48,7 @@ impl World {
             machine.failure = Some(Failure {
                 fatal: parts
                     .filter(|part| part.1.is_bad() && machine.recent.contains(part))
-                    .filter(|part| !machine.accepted.contains(part))
+                    .filter(|part| !machine.excused.contains(part))
                     .collect(),
                 is_edited: false,
                 began_at: self.elapsed,
@@ -97,7 +97,7 @@ impl World {
     /// A failure ends with the last fatal setting, with its machine, and when that is healthy with the setting.
     pub fn end_failures(&mut self) {
         for machine in &mut self.machines {
-            machine.accepted.retain(|part| self.patches.have(*part));
+            machine.excused.retain(|part| self.patches.have(*part));
             machine.failure.take_if(|failure| {
                 failure.is_edited |= machine.recent.iter().any(|part| !self.patches.have(*part));
                 let is_cured = |part: Part| machine.runs.have(part) && !machine.runs.harm();
@@ -119,7 +119,7 @@ impl World {
             if ChangeState::of(&machine.object).is_judged() || has_failed_try(&machine.object) {
                 let failure = machine.failure.take();
                 machine
-                    .accepted
+                    .excused
                     .extend(failure.into_iter().flat_map(|failure| failure.fatal));
             }
         }

@@ -120,8 +120,9 @@ pub struct Machine {
     /// When `runs` has last changed.
     pub configured_at: Duration,
     pub failure: Option<Failure>,
-    /// The settings of which a person has declared that they have not broken it.
-    pub accepted: Vec<Part>,
+    /// The settings whose fault on this machine is no failure: a person has accepted it, or it began
+    /// with the first configuration, which has no record, and Talos may report it without a gap.
+    pub excused: Vec<Part>,
 }
 
 impl Machine {
@@ -303,7 +304,7 @@ impl World {
             changed_at: None,
             configured_at: Duration::ZERO,
             failure: None,
-            accepted: Vec::new(),
+            excused: Vec::new(),
         });
     }
 
