@@ -6,7 +6,7 @@ use super::reader::Reader;
 use super::turns::with_rollout;
 use crate::last_change::trial_record;
 use crate::machines::change::gate::{is_unsettled, needs_tests};
-use crate::machines::change::testing::OpenTest;
+use crate::machines::testing::OpenTest;
 use crate::machines::{Facts, Stored};
 use crate::operations::boots::{open_tests, rebooting};
 use crate::operations::is_over;

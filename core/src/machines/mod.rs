@@ -15,6 +15,7 @@ mod power;
 mod rules;
 mod status;
 pub mod storages;
+pub mod testing;
 #[cfg(test)]
 mod tests;
 mod upkeep;
@@ -45,6 +46,7 @@ pub use facts::{
 };
 pub use health::api_server::record_answers;
 pub use health::links::needs_links;
+pub(crate) use health::readiness::set_healthy_condition;
 pub use health::readiness::{NO_POD_NETWORK, needs_node};
 pub use health::servers::needs_servers;
 pub use health::subnets::needs_subnets;
@@ -71,8 +73,8 @@ pub use upkeep::{
     report_wait,
 };
 
-use change::testing::TestLimits;
 use std::time::Duration;
+use testing::TestLimits;
 
 /// The intervals and timeouts of the machine reconciler.
 #[derive(Clone, Copy, Debug, Default)]

@@ -9,7 +9,7 @@ use super::reboot_policy::is_uncordoning;
 use super::steps::Step;
 use crate::OperationExt as _;
 use crate::last_change::{ChangeState, LastChange};
-use crate::machines::change::testing::{OpenTest, Reboot, TestLimits};
+use crate::machines::testing::{OpenTest, Reboot, TestLimits};
 use ichor_crds::{MachineOperationPhase, MachineOperationStatus, TalosMachine, TalosOperation};
 use k8s_openapi::jiff::Timestamp;
 use std::collections::HashMap;

@@ -11,7 +11,7 @@ use ichor_core::MachineExt as _;
 use ichor_core::common::version::Minor;
 use ichor_core::config::breaking;
 use ichor_core::config::image::{Installer, Origin, factory_url};
-use ichor_core::machines::change::testing::TestLimits;
+use ichor_core::machines::testing::TestLimits;
 use ichor_core::operations::boots::open_tests;
 use ichor_core::operations::preflight::{Components, Facts, Reading, Readings, RunningEndpoint};
 use ichor_core::operations::steps::check;

@@ -1,7 +1,7 @@
 //! The flags of the machine reconciler.
 
 use crate::runtime::duration;
-use ichor_core::machines::change::testing::TestLimits;
+use ichor_core::machines::testing::TestLimits;
 use std::time::Duration;
 
 /// The flags of the machine reconciler.

@@ -7,7 +7,7 @@ use futures::future::join_all;
 use ichor_core::MachineExt as _;
 use ichor_core::common::time::elapsed;
 use ichor_core::machines::change::gate::concerns_others;
-use ichor_core::machines::change::testing::OpenTest;
+use ichor_core::machines::testing::OpenTest;
 use ichor_core::operations::preflight::{self, Facts, Reading, Readings, RunningEndpoint};
 use ichor_core::operations::steps::{Step, StepError, Task, Wait};
 use ichor_core::operations::{Halt, Kind, OperationFacts, Procedure, Report, boots, halted};

@@ -8,7 +8,6 @@
 
 use super::contact::{Arrival, Contact, arrival};
 use super::reboot::{next_hash, recorded_staged_hash};
-use super::testing::{OpenTest, Phase};
 use super::text::{REVERT, describe, try_again};
 use super::tries::{running_hash, try_again_of_try};
 use super::verdict::{has_staged_edit, is_broken, judged_state};
@@ -20,6 +19,7 @@ use crate::last_change::{
     unproven_content,
 };
 use crate::machines::hold::Hold;
+use crate::machines::testing::{OpenTest, Phase};
 use crate::machines::{Comparison, Facts, Settings};
 use crate::talos::membership::{
     health, is_configured, is_powered_off, is_ready, is_running, is_silent,

@@ -5,7 +5,7 @@
 //! around each call. They decide from an `observation` and its `contact`, and share the questions
 //! in `blame`. `record` and `verdict` call them with the facts of a reconcile.
 //!
-//! - `gate` keeps a change from all other machines while `testing` finds a machine that tests it,
+//! - `gate` keeps a change from all other machines while `machines::testing` finds a machine that tests it,
 //!   and after it has failed.
 //! - `defects` finds what a change has broken on a machine that Talos still reports as ready.
 //! - `commit` waits for the rest of the objects, and `acceptance` for a person's consent.
@@ -23,7 +23,6 @@ pub(super) mod reboot;
 pub(super) mod record;
 pub(super) mod send;
 pub(super) mod settings;
-pub mod testing;
 pub(super) mod text;
 pub(super) mod tries;
 pub(crate) mod verdict;

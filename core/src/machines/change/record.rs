@@ -8,7 +8,6 @@ use super::reboot::recorded_staged_hash;
 use super::send::{Call, Mode, Sent, on_send};
 use crate::config::configuration::Update;
 use crate::last_change::{ChangeState, LastChange, note_own_change};
-use crate::machines::health::readiness::set_healthy_condition;
 use crate::machines::{Facts, Settings};
 use ichor_crds::TalosMachineStatus;
 
@@ -45,9 +44,6 @@ pub(crate) fn record_update(
 ) -> TalosMachineStatus {
     let sent = records_for_call(facts, Call::Update(update, mode), settings);
     let mut announced = facts.machine.status.clone().unwrap_or_default();
-    // The status may say "unhealthy" because of one failed read. If the report of the call were lost,
-    // a fault of this change would seem older than the change, and would never fail it.
-    set_healthy_condition(&mut announced, facts);
     let is_newly_staged_or_tried = match mode {
         Mode::Apply => false,
         Mode::TryNetwork | Mode::TryOnlyControlPlane => true,

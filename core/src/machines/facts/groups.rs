@@ -4,7 +4,7 @@ use super::{ControllerLog, Evidence, NameServers, RebootProgress, Servers, Store
 use crate::config::configuration::Rendered;
 use crate::config::links::Links;
 use crate::git::pruned::Count;
-use crate::machines::change::testing::OpenTest;
+use crate::machines::testing::OpenTest;
 use crate::talos::controllers::Subnets;
 use crate::talos::volumes::Volumes;
 use k8s_openapi::jiff::Timestamp;

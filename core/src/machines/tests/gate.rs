@@ -8,7 +8,7 @@ use crate::config::sections::fingerprint;
 use crate::last_change::Content;
 use crate::last_change::{ChangeState, Failure, Release};
 use crate::machines::change::gate::boot_blocker;
-use crate::machines::change::testing::OpenTest;
+use crate::machines::testing::OpenTest;
 use crate::talos::health::Node;
 use ichor_machineconfig::Config;
 

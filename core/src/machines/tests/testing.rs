@@ -5,11 +5,11 @@ use super::upkeep::{ENV, SYSCTL, joined, member, outcome};
 use super::*;
 use crate::last_change::unproven_content;
 use crate::machines::change::gate::{concerns_others, is_unsettled};
-use crate::machines::change::testing::Phase::{
+use crate::machines::testing::Phase::{
     BeforeBoot, BeforeRetrial, Down, HealthyAfterBoot, Retrial, Returned, SickAfterBoot,
     Trial as OnTrial,
 };
-use crate::machines::change::testing::{OpenTest, Phase};
+use crate::machines::testing::{OpenTest, Phase};
 use crate::operations::boots::open_tests;
 use crate::operations::preflight::{self, Hold, Readings};
 use crate::operations::{self, OperationFacts, Procedure};

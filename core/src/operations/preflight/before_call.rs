@@ -12,7 +12,7 @@ use super::{Finding, Hold, accepted};
 use crate::MachineExt as _;
 use crate::common::text::{LINE_MAX, shorten};
 use crate::last_change::{LastChange, staged_hash};
-use crate::machines::change::testing::OpenTest;
+use crate::machines::testing::OpenTest;
 use crate::operations::OperationFacts;
 use crate::operations::steps::{Step, Task, Wait};
 use crate::talos::membership::ready;

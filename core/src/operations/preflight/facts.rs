@@ -9,7 +9,7 @@ use crate::cluster::volumes::guards::Guard;
 use crate::cluster::volumes::{Impact, Wipe};
 use crate::common::version::Minor;
 use crate::config::breaking;
-use crate::machines::change::testing::OpenTest;
+use crate::machines::testing::OpenTest;
 use crate::operations::kinds::{Batch, Kind, Procedure, Request};
 use crate::talos::controllers::NextBoot;
 use crate::talos::membership::node_of;

@@ -9,7 +9,7 @@ use crate::last_change::{
     ChangeState, Content, Release, may_have_inherited_change, reboot_record, unproven_content,
 };
 use crate::machines::change::gate;
-use crate::machines::change::testing::is_failing_after_boot;
+use crate::machines::testing::is_failing_after_boot;
 use crate::operations::entry_flag;
 use crate::operations::kinds::{MACHINES_MAX, canary, one_at_a_time};
 use crate::operations::steps::{StagedConfiguration, Step, window};

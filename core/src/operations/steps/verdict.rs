@@ -3,7 +3,7 @@
 use super::task::Task;
 use crate::common::time::elapsed;
 use crate::last_change::{ChangeState, LastChange, trial_record};
-use crate::machines::change::testing::SETTLES_PER_TRIAL;
+use crate::machines::testing::SETTLES_PER_TRIAL;
 use crate::talos::membership::health;
 use ichor_crds::TalosMachine;
 use k8s_openapi::jiff::Timestamp;

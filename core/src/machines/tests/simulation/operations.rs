@@ -9,7 +9,7 @@ use crate::cluster::drain::Drain;
 use crate::cluster::etcd::Etcd;
 use crate::machines::Actor;
 use crate::machines::change::gate::concerns_others;
-use crate::machines::change::testing::OpenTest;
+use crate::machines::testing::OpenTest;
 use crate::operations::preflight::{self, Hold, Readings, needs_preflight};
 use crate::operations::reboot_policy::{self, is_policy_reboot};
 use crate::operations::steps::tests::{Fake, decided, succeeded};

@@ -2,7 +2,7 @@
 //!
 //! A verdict may be late, or may not be stored. So a part is kept from other machines from the
 //! moment at which one machine may run it, until that machine has a verdict. This file says when a
-//! machine tests its recorded parts. `gate` holds updates and first configurations for such a test,
+//! machine tests its recorded parts. `change::gate` holds updates and first configurations for such a test,
 //! and `operations::preflight` holds reboots.
 
 use crate::MachineExt as _;
