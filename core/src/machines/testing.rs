@@ -33,6 +33,9 @@ pub struct OpenTest {
     pub phase: Phase,
     /// Whether the time limit has passed. Only a `Retrial` is still open then.
     pub is_overdue: bool,
+    /// Whether an operation has found the machine healthy since its status began to show a fault. That
+    /// fault is then the reboot itself, and no further reboot waits for the status to catch up.
+    pub has_returned: bool,
 }
 
 /// How a machine tests its change.
@@ -52,8 +55,6 @@ pub enum Phase {
     SickAfterBoot,
     /// The machine is rebooting, silent or unhealthy, and may run the change.
     Down,
-    /// An operation has passed the machine, whose status still shows it as down.
-    Returned,
 }
 
 /// How far an operation has got with the reboot of a machine into its recorded change.
@@ -63,8 +64,11 @@ pub enum Reboot {
     Begun(Timestamp),
     /// The call was recorded at this time.
     Requested(Timestamp),
-    /// The machine was back at this time, and the operation has gone on.
-    Passed(Timestamp),
+    /// The machine is back, and the operation has gone on.
+    Passed {
+        /// When the operation has found the machine healthy; `None` if it has not.
+        healthy_at: Option<Timestamp>,
+    },
 }
 
 /// The durations after which a test without a verdict holds nothing any more.
@@ -117,14 +121,8 @@ impl OpenTest {
         let in_operation = match reboot {
             Some(Reboot::Begun(since)) => Some(Sign::new(Phase::BeforeBoot, since)),
             Some(Reboot::Requested(since)) => Some(Sign::new(Phase::Down, since)),
-            Some(Reboot::Passed(passed_at)) => {
+            Some(Reboot::Passed { .. }) => {
                 in_status.take_if(|sign| sign.phase == Phase::HealthyAfterBoot);
-                if let Some(sign) = &mut in_status
-                    && sign.phase == Phase::Down
-                    && sign.since <= passed_at
-                {
-                    sign.phase = Phase::Returned;
-                }
                 None
             }
             None => None,
@@ -142,6 +140,7 @@ impl OpenTest {
             content: change.content.clone(),
             phase: sign.phase,
             is_overdue: sign.has_expired(change, now, limits),
+            has_returned: matches!(reboot, Some(Reboot::Passed { healthy_at }) if healthy_at >= Some(sign.since)),
         })
     }
 
@@ -149,7 +148,7 @@ impl OpenTest {
     pub fn describe(&self) -> String {
         let name = &self.label;
         match self.phase {
-            Phase::Trial | Phase::HealthyAfterBoot | Phase::Returned => {
+            Phase::Trial | Phase::HealthyAfterBoot => {
                 format!("machine {name} must first stay healthy with the same change")
             }
             Phase::Retrial | Phase::BeforeRetrial => format!(
@@ -173,25 +172,7 @@ impl Phase {
     pub(crate) fn is_suspect(self) -> bool {
         match self {
             Self::Retrial | Self::BeforeRetrial | Self::SickAfterBoot => true,
-            Self::Trial
-            | Self::BeforeBoot
-            | Self::HealthyAfterBoot
-            | Self::Down
-            | Self::Returned => false,
-        }
-    }
-
-    /// Whether a rollout waits before it boots the same parts. Two operations must not wait for each
-    /// other before either has made its call, and none waits for a machine that it has passed.
-    pub(crate) fn holds_reboots(self) -> bool {
-        match self {
-            Self::Trial
-            | Self::Retrial
-            | Self::BeforeRetrial
-            | Self::HealthyAfterBoot
-            | Self::SickAfterBoot
-            | Self::Down => true,
-            Self::BeforeBoot | Self::Returned => false,
+            Self::Trial | Self::BeforeBoot | Self::HealthyAfterBoot | Self::Down => false,
         }
     }
 
@@ -203,8 +184,7 @@ impl Phase {
             | Self::BeforeBoot
             | Self::HealthyAfterBoot
             | Self::SickAfterBoot
-            | Self::Down
-            | Self::Returned => false,
+            | Self::Down => false,
         }
     }
 }

@@ -72,7 +72,12 @@ fn reboot_of(machine: &TalosMachine, entry: &MachineOperationStatus) -> Option<R
     let ends_staging_boot = entry.boot_id.as_ref() == Some(staged_on);
     let is_staged = last.state() == ChangeState::Staged;
     if entry.phase == MachineOperationPhase::Completed {
-        return ends_staging_boot.then_some(Reboot::Passed(entry.completed_at.as_ref()?.0));
+        // An entry keeps a note if its machine has come back unhealthy.
+        let healthy_at = match entry.message {
+            Some(_) => None,
+            None => entry.completed_at.as_ref().map(|time| time.0),
+        };
+        return ends_staging_boot.then_some(Reboot::Passed { healthy_at });
     }
     match &entry.recorded_at {
         Some(time) if Step::Reboot.was_requested(entry) => {

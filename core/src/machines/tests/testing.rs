@@ -6,8 +6,7 @@ use super::*;
 use crate::last_change::unproven_content;
 use crate::machines::change::gate::{concerns_others, is_unsettled};
 use crate::machines::testing::Phase::{
-    BeforeBoot, BeforeRetrial, Down, HealthyAfterBoot, Retrial, Returned, SickAfterBoot,
-    Trial as OnTrial,
+    BeforeBoot, BeforeRetrial, Down, HealthyAfterBoot, Retrial, SickAfterBoot, Trial as OnTrial,
 };
 use crate::machines::testing::{OpenTest, Phase};
 use crate::operations::boots::open_tests;
@@ -170,7 +169,7 @@ fn an_operation_shows_a_boot_before_the_machine_does_and_ends_the_test_when_it_g
         ("requested by a person", staged(), on_machine("reboot", 1), requested, Some(Down)),
         ("a power-off", staged(), on_machine("powerOff", 1), draining(0), None),
         ("passed", booted(), rolling(), passed(STAGING_BOOT), None),
-        ("passed, and its status lags", staged().health("Unreachable", 2), rolling(), passed(STAGING_BOOT), Some(Returned)),
+        ("passed, and its status lags", staged().health("Unreachable", 2), rolling(), passed(STAGING_BOOT), Some(Down)),
         ("passed, and silent since", staged().health("Unreachable", 0), rolling(), passed(STAGING_BOOT), Some(Down)),
         ("passed on an earlier boot", booted(), rolling(), passed("boot-1"), Some(HealthyAfterBoot)),
         ("passed, and sick since", booted().health("Unhealthy", 0), rolling(), passed(STAGING_BOOT), Some(SickAfterBoot)),
@@ -190,6 +189,7 @@ fn test_of(patch: &str, phase: Phase) -> OpenTest {
         content: unproven_content(&changed(patch)).expect("a record"),
         phase,
         is_overdue: false,
+        has_returned: false,
     }
 }
 
@@ -246,7 +246,6 @@ fn each_phase_holds_the_ways_that_nothing_else_orders() {
         (HealthyAfterBoot, [true, false, true, true]),
         (SickAfterBoot, [true, true, true, true]),
         (Down, [true, false, true, true]),
-        (Returned, [true, false, true, false]),
     ] {
         let holds = |tested: &str, staged: &str| {
             let test = || test_of(tested, phase);
@@ -402,5 +401,24 @@ fn only_a_wait_for_another_machine_drops_a_staged_change_for_a_rollout() {
             want,
             "{is_awaited} {is_refused}"
         );
+    }
+}
+
+#[test]
+fn a_rollout_does_not_wait_for_the_status_of_a_machine_that_it_has_found_healthy() {
+    for (sick_for, note, want) in [(2, None, false), (2, Some("a note"), true), (0, None, true)] {
+        let mut entry = entry_of_other(1);
+        entry["bootID"] = json!(STAGING_BOOT);
+        entry["completedAt"] = json!(ago(Duration::from_mins(1)));
+        entry["message"] = json!(note);
+        let (facts, task) = before_call(&rolling(), &entry);
+        let mut other = Worker::with(ENV, 9)
+            .booted()
+            .health("Unhealthy", sick_for)
+            .0;
+        other.metadata.name = Some(uuid(2));
+        let tests = open_tests([&other], &[&facts.operation], now(), SETTINGS.test_limits());
+        let wait = preflight::wait_before_reboot(&facts, &task, &[], &tests);
+        assert_eq!(wait.is_some(), want, "{sick_for} {note:?}");
     }
 }

@@ -7,7 +7,7 @@ use crate::config::sections;
 use crate::last_change::{ChangeState, LastChange, trial_record, unproven_content};
 use crate::machines::change::gate;
 use crate::machines::staged_warning;
-use crate::machines::testing::OpenTest;
+use crate::machines::testing::{OpenTest, Phase};
 use crate::operations::reboot_policy::is_policy_reboot;
 use crate::operations::steps::Step;
 use crate::operations::{Kind, Request};
@@ -97,7 +97,9 @@ fn delays_reboot(operation: &TalosOperation, machine: &TalosMachine, test: &Open
             });
     // Only the reboot policy has waited for a correction without a limit in earlier releases.
     let has_expired = test.is_overdue && !is_policy_reboot(operation);
-    test.machine != name && test.phase.holds_reboots() && !has_begun_in_same_batch && !has_expired
+    // Two operations must not wait for each other before either has made its call.
+    let is_running = test.phase != Phase::BeforeBoot && !test.has_returned;
+    test.machine != name && is_running && !has_begun_in_same_batch && !has_expired
 }
 
 /// Warns if a reboot starts a version of Talos that an earlier upgrade has installed, unless this
