@@ -58,6 +58,8 @@ test("after a failed change, the first button of each page leads to the revert",
 
   kubectl("label talosconfigpatch typo kustomize.toolkit.fluxcd.io/name=apps");
   await expect(first).toHaveText("How to revert");
+  // The previous dialog may still be fading out.
+  await expect(dialog(page)).toHaveCount(0);
   await first.click();
   await expect(dialog(page)).toContainText("Revert or correct patch typo in Git");
   await press(page, "Close the dialog");
