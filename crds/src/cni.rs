@@ -47,7 +47,7 @@ pub struct CiliumSettings {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 512))]
     pub chart: Option<String>,
-    /// Image with Helm 4 for the Job that applies the chart (default: docker.io/alpine/helm:4.3.0).
+    /// Image with Helm 4 for the Job that applies the chart (default: docker.io/alpine/helm:4.3.0, pinned by its digest).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 512))]
     pub helm_image: Option<String>,

@@ -24,7 +24,8 @@ pub const JOB: &str = "ichor.maesh.dev/job";
 pub const VALUES: &str = "ichor.maesh.dev/values";
 
 const DEFAULT_CHART: &str = "https://helm.cilium.io";
-const DEFAULT_IMAGE: &str = "docker.io/alpine/helm:4.3.0";
+/// The Job gives this image an administrator's key, so it is pinned: a tag can be moved.
+const DEFAULT_IMAGE: &str = "docker.io/alpine/helm:4.3.0@sha256:a6cf54599ccb99d90cf0712b30f03fdb3cab062e6b94e0418cc4db7e8a1464b2";
 /// Time limit of the Job, in seconds. The certificate in the Job's kubeconfig is valid for longer.
 const DEADLINE_SECONDS: u64 = 600;
 /// The time that each agent adds to the time limit of Cilium's rollout.

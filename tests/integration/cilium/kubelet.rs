@@ -234,6 +234,9 @@ fn command(container: &Container, root: &Path) -> Result<Command> {
         "{:?} is not Helm",
         container.command
     );
+    // The container gets an administrator's key, and anyone who controls a registry can move a tag.
+    let image = container.image.as_deref().unwrap_or_default();
+    ensure!(image.contains("@sha256:"), "{image} is not pinned");
     let is_remote = |word: &String| word.contains("://") && !word.contains("://127.0.0.1:");
     ensure!(
         !container.args.iter().flatten().any(is_remote),
