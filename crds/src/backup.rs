@@ -52,6 +52,8 @@ use serde::{Deserialize, Serialize};
     validation = crate::rules::immutable_cluster("TalosEtcdBackup"),
     validation = Rule::new("!has(self.destination.s3) || has(self.encryption) || self.destination.s3.endpoint.startsWith('https://')")
         .message("an endpoint without https requires encryption: a snapshot contains every Secret of the cluster"),
+    validation = Rule::new("!has(self.encryption) || !has(self.noEncryption) || !self.noEncryption")
+        .message("noEncryption: true contradicts encryption; remove one of them"),
 )]
 pub struct TalosEtcdBackupSpec {
     /// Cluster to back up. Immutable.
@@ -72,9 +74,12 @@ pub struct TalosEtcdBackupSpec {
     pub retention: Option<BackupRetention>,
     /// Destination of the snapshots: an S3 bucket or a volume.
     pub destination: BackupDestination,
-    /// Encryption of snapshots before they are stored. A snapshot contains every Secret of the cluster.
+    /// Encryption of snapshots before they are stored. A snapshot contains every Secret of the cluster. A new backup requires this field or noEncryption.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub encryption: Option<BackupEncryption>,
+    /// Stores the snapshots unencrypted. Ichor then does not store the secrets bundle with them, so a restore after a full loss needs your own copy of it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub no_encryption: Option<bool>,
 }
 
 /// Number and age of snapshots to keep. A snapshot is deleted if it exceeds all given limits; the newest one is always kept.
@@ -212,7 +217,7 @@ pub struct ActiveSnapshot {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub machine: Option<String>,
-    /// What started the snapshot: Schedule (spec.schedule) or Request (the annotation ichor.maesh.dev/backup-now).
+    /// What started the snapshot: Schedule (spec.schedule, or a destination without a snapshot) or Request (the annotation ichor.maesh.dev/backup-now).
     #[serde(default)]
     pub cause: SnapshotCause,
 }
@@ -220,7 +225,7 @@ pub struct ActiveSnapshot {
 /// Cause of a snapshot.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum SnapshotCause {
-    /// The schedule.
+    /// The schedule, or a destination without a snapshot.
     #[default]
     Schedule,
     /// A request of a person.

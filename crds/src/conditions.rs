@@ -277,6 +277,8 @@ pub mod backup {
     pub const PORT_BLOCKED: &str = "PortBlocked";
     /// The store cannot be read.
     pub const STORE_UNAVAILABLE: &str = "StoreUnavailable";
+    /// The first snapshot is due, and no healthy member of etcd responds.
+    pub const AWAITING_ETCD: &str = "AwaitingEtcd";
     /// The last snapshot could not be read, verified or stored.
     pub const SNAPSHOT_FAILED: &str = "SnapshotFailed";
     /// Old snapshots could not be deleted.

@@ -27,7 +27,7 @@ spec:
       region: eu-central-1
       credentialsSecretRef:
         name: backup-s3
-  # Public keys only. A restore requires one of the identities, which Ichor does not have.
+  # Public keys only. A restore requires one of the identities, which Ichor does not have. To store plain snapshots, set noEncryption: true instead.
   encryption:
     recipients:
     - age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p
@@ -48,3 +48,6 @@ spec:
     volume:
       claimName: etcd-snapshots
       path: prod
+  encryption:
+    recipients:
+    - age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p

@@ -105,6 +105,23 @@ pub fn needs_replacement(backup: &TalosEtcdBackup, status: &TalosEtcdBackupStatu
     is_loss_unreplaced(status) && !is_suspended(backup)
 }
 
+/// Whether a backup has no snapshot in its store, and is not suspended. It then takes one at once,
+/// unless the store has another snapshot of its cluster ([`may_have_snapshot_of`]).
+pub fn lacks_first_snapshot(backup: &TalosEtcdBackup, status: &TalosEtcdBackupStatus) -> bool {
+    status.snapshots.is_empty() && !is_suspended(backup)
+}
+
+/// Whether one of the snapshots in a store may be of this cluster. After a full loss, the cluster's
+/// etcd may be empty, and a snapshot of it would become the one that a restore chooses. A file
+/// without a record, as from talos-backup, may be of any cluster.
+pub fn may_have_snapshot_of(cluster_id: &str, files: &[File]) -> bool {
+    files.iter().any(|file| {
+        let record = file.record.as_ref();
+        let recorded_id = record.and_then(|record| record.cluster_id.as_deref());
+        recorded_id.is_none_or(|id| id == cluster_id)
+    })
+}
+
 /// Returns the snapshot in the status that a restore uses: the `named` snapshot, or else the
 /// newest. Fails if the newest snapshot has vanished, instead of choosing an older snapshot.
 pub fn select_snapshot<'a>(

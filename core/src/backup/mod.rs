@@ -25,7 +25,10 @@ pub use files::{
     File, check_none_skipped, choose_newest, expired, find_file, is_named, is_snapshot,
     is_taken_by, name, objects_file_name, record_file_name,
 };
-pub use listing::{Listing, apply_listing, needs_replacement, select_snapshot};
+pub use listing::{
+    Listing, apply_listing, lacks_first_snapshot, may_have_snapshot_of, needs_replacement,
+    select_snapshot,
+};
 pub use place::{is_inside, prefix};
 pub use record::{KEYS_NOT_RUNNING, KEYS_UNCHECKED, Record, RecordedKeys};
 pub use schedule::{SnapshotNeed, due, is_requested, snapshot_before_end, snapshot_before_start};

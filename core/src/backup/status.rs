@@ -152,7 +152,7 @@ fn describe_normal_state(
     } else if status.snapshots.is_empty() {
         (
             reason::SCHEDULED,
-            "there is no snapshot yet; the schedule takes one, or ichor backup now",
+            "the destination already has a snapshot that may be of this cluster, so this backup takes its first one on schedule, or with ichor backup now",
         )
     } else {
         (reason::SCHEDULED, "snapshots are taken on schedule")

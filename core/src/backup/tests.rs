@@ -229,6 +229,42 @@ fn a_snapshot_is_due_on_schedule_on_request_and_after_a_failure() {
     }
 }
 
+#[test]
+fn the_first_snapshot_is_due_unless_the_store_may_have_one_of_the_cluster() {
+    let file = |record: Option<Option<&str>>| File {
+        name: "other-20260301T030000Z.snap.zst".to_owned(),
+        size: 1,
+        stored_at: at("03-01T03:00"),
+        record: record.map(|id| Snapshot {
+            cluster_id: id.map(str::to_owned),
+            ..Snapshot::default()
+        }),
+    };
+    let foreign = file(Some(Some("another")));
+    for (files, want) in [
+        (vec![], false),
+        (vec![foreign.clone()], false),
+        (vec![foreign, file(Some(Some("id")))], true),
+        (vec![file(Some(None))], true),
+        (vec![file(None)], true),
+    ] {
+        assert_eq!(may_have_snapshot_of("id", &files), want, "{files:?}");
+    }
+    for (spec, status, want) in [
+        (json!({}), json!({}), true),
+        (json!({"suspend": true}), json!({}), false),
+        (json!({}), json!({"snapshots": [{"name": "s1"}]}), false),
+    ] {
+        let backup = backup(&spec, &status);
+        let listed = backup.status.clone().unwrap_or_default();
+        assert_eq!(
+            lacks_first_snapshot(&backup, &listed),
+            want,
+            "{spec} {status}"
+        );
+    }
+}
+
 fn reported(
     spec: &Value,
     last: Option<&str>,

@@ -34,7 +34,7 @@ data:
         -- A machine may fail its health check during these steps.
         local isWorking = among(reason, {
           "Installing", "AwaitingControlPlane", "AwaitingBootstrap", "Bootstrapping", "Joining", "Draining", "Rebooting",
-          "TryingNetwork", "TryingAPIServer", "TryingKubelet", "OperationInProgress"})
+          "TryingNetwork", "TryingAPIServer", "TryingKubelet", "OperationInProgress", "AwaitingEtcd"})
         local health = "Degraded"
         if holds.Ready or holds.Complete then
           health = "Healthy"

@@ -62,5 +62,5 @@ spec:
     current: status.conditions.exists(c, (c.type == 'Ready' && c.status == 'True') || c.reason in ['OutsideMaintenanceWindow', 'MachineOff'])
   - apiVersion: ichor.maesh.dev/v1alpha1
     kind: TalosEtcdBackup
-    failed: status.conditions.exists(c, c.type == 'Ready' && c.status == 'False' && c.reason != 'ClusterNotFound')
+    failed: status.conditions.exists(c, c.type == 'Ready' && c.status == 'False' && !(c.reason in ['ClusterNotFound', 'AwaitingEtcd']))
     current: status.conditions.exists(c, c.type == 'Ready' && c.status == 'True')

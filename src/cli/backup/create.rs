@@ -5,7 +5,8 @@ use crate::actions::api::cluster::find_cluster;
 use crate::actions::api::object;
 use crate::actions::config::validate::check_object;
 use crate::actions::etcd::backup::{
-    ChosenBucket, NewBackup, Url, find_backup_or_only, request_snapshot, requested_snapshot,
+    ChosenBucket, NewBackup, Url, find_backup_or_only, first_snapshot, request_snapshot,
+    requested_snapshot,
 };
 use crate::actions::text::ichor_command;
 use crate::cli::connect::KubeArgs;
@@ -16,8 +17,8 @@ use crate::cli::screen::{Label, Line, Screen};
 use crate::runtime::{duration, file, names};
 use anyhow::{Context as _, Result};
 use ichor_core::common::time::format_duration;
-use ichor_crds::{BackupRetention, TalosEtcdBackup};
-use kube::{Client, ResourceExt as _};
+use ichor_crds::{BackupRetention, Snapshot, TalosEtcdBackup};
+use kube::ResourceExt as _;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -142,7 +143,7 @@ impl CreateArgs {
     }
 }
 
-/// Creates a TalosEtcdBackup, and takes its first snapshot to show whether the backup works.
+/// Creates a TalosEtcdBackup, and waits for its first snapshot to show whether the backup works.
 pub async fn create(args: &CreateArgs) -> Result<Outcome> {
     let kube = &args.wait.kube;
     let mut screen = Screen::on_stderr_if(args.output.is_some());
@@ -176,7 +177,8 @@ pub async fn create(args: &CreateArgs) -> Result<Outcome> {
         args.name,
         kube.namespace()
     );
-    take_snapshot(&client, &backup, &args.wait, screen)
+    let taken = first_snapshot(&client, backup);
+    await_snapshot(&args.name, taken, &args.wait, screen)
         .await
         .with_context(|| format!("the backup was created, but does not work yet ({edit_command})"))
 }
@@ -185,34 +187,40 @@ pub async fn create(args: &CreateArgs) -> Result<Outcome> {
 pub async fn now(args: &NowArgs) -> Result<Outcome> {
     let client = args.wait.kube.client().await?;
     let backup = find_backup_or_only(&client, args.wait.kube.namespace(), &args.name).await?;
-    take_snapshot(&client, &backup, &args.wait, Screen::on_stdout()).await
+    let requested = request_snapshot(&client, &backup).await?;
+    let taken = async { requested_snapshot(&client, requested).await.map(Some) };
+    await_snapshot(&backup.name_any(), taken, &args.wait, Screen::on_stdout()).await
 }
 
-/// Requests a snapshot from the controller, and waits for it until `--timeout` has passed.
-async fn take_snapshot(
-    client: &Client,
-    backup: &TalosEtcdBackup,
+/// Waits for the controller's snapshot until `--timeout` has passed, and prints the result.
+async fn await_snapshot(
+    backup: &str,
+    taken: impl Future<Output = Result<Option<Snapshot>>>,
     args: &WaitArgs,
     mut screen: Screen,
 ) -> Result<Outcome> {
-    let requested = request_snapshot(client, backup).await?;
+    let command = |verb| ichor_command(&format!("backup {verb} {backup}"), args.kube.namespace());
     screen.show_spinner("taking a snapshot");
-    let taken = tokio::time::timeout(args.timeout, requested_snapshot(client, requested)).await;
+    let taken = tokio::time::timeout(args.timeout, Box::pin(taken)).await;
     screen.clear_spinner();
     let Ok(taken) = taken else {
-        let list_command = ichor_command(
-            &format!("backup list {}", backup.name_any()),
-            args.kube.namespace(),
-        );
         screen.print_last(&[Line::step(
             Label::Wait,
             format!(
-                "--timeout has passed, and the request stays. To see the result: {list_command}"
+                "--timeout has passed, and the request stays. To see the result: {}",
+                command("list")
             ),
         )]);
         return Ok(Outcome::Continues);
     };
-    screen.print(&[Line::step(Label::Done, format!("stored {}", taken?.name))])?;
+    let result = match taken? {
+        Some(snapshot) => format!("stored {}", snapshot.name),
+        None => format!(
+            "took no snapshot, because the destination already has one that may be of this cluster. If you need no restore from it, take a new one: {}",
+            command("now")
+        ),
+    };
+    screen.print(&[Line::step(Label::Done, result)])?;
     Ok(Outcome::Done)
 }
 

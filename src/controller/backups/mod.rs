@@ -20,7 +20,7 @@ use crate::runtime::clock;
 use ichor_core::Notice;
 use ichor_core::backup::{
     self, File, Listing, Problem, SNAPSHOTS_MAX, apply_listing, due, expired, is_inside,
-    is_requested, is_taken_by, needs_replacement,
+    is_requested, is_taken_by, lacks_first_snapshot, may_have_snapshot_of, needs_replacement,
 };
 use ichor_core::operations::is_restoring;
 use ichor_core::operations::steps::Halt;
@@ -242,11 +242,15 @@ impl Backups {
         let now = clock::now();
         let replacement_cause =
             needs_replacement(backup, status).then_some(SnapshotCause::Schedule);
-        let Some(cause) = due(backup, now)
+        let due_cause = due(backup, now)
             .or(interrupted.map(|active| active.cause))
-            .or(replacement_cause)
-        else {
-            return Ok(());
+            .or(replacement_cause);
+        let (cause, reason_without_etcd) = match due_cause {
+            Some(cause) => (cause, reason::SNAPSHOT_FAILED),
+            None if self.is_first_due(backup, &store, status, &cluster).await? => {
+                (SnapshotCause::Schedule, reason::AWAITING_ETCD)
+            }
+            None => return Ok(()),
         };
         if self.operations.all().iter().any(|operation| {
             operation.spec.cluster_ref.name == cluster.name && is_restoring(operation)
@@ -257,18 +261,14 @@ impl Backups {
             )
             .into());
         }
-        let failed =
-            |error: anyhow::Error| Problem::new(reason::SNAPSHOT_FAILED, format!("{error:#}"));
         let source = self
             .services
             .machines
             .snapshot_source(&cluster)
             .await
             .map_err(|error| {
-                failed(anyhow::anyhow!(
-                    "no healthy member of etcd responds: {}",
-                    error.message()
-                ))
+                let why = format!("no healthy member of etcd responds: {}", error.message());
+                Problem::new(reason_without_etcd, why)
             })?;
 
         let active = ActiveSnapshot {
@@ -298,7 +298,7 @@ impl Backups {
                 status.active = store.delete(&active.name).await.is_err().then_some(active);
                 return Err(Problem {
                     has_read_etcd: true,
-                    ..failed(error)
+                    ..Problem::new(reason::SNAPSHOT_FAILED, format!("{error:#}"))
                 }
                 .into());
             }
@@ -311,6 +311,25 @@ impl Backups {
             self.delete_expired(backup, &store, status, &taken).await?;
         }
         Ok(())
+    }
+
+    /// Whether the backup takes its first snapshot without waiting for the schedule
+    /// [first-snapshot-at-once].
+    async fn is_first_due(
+        &self,
+        backup: &TalosEtcdBackup,
+        store: &Destination,
+        status: &TalosEtcdBackupStatus,
+        cluster: &Managed,
+    ) -> Result<bool, Problem> {
+        if !lacks_first_snapshot(backup, status) {
+            return Ok(false);
+        }
+        let files = store
+            .list(|_| true, &[], usize::MAX)
+            .await
+            .map_err(|error| self.store_problem(backup, &error))?;
+        Ok(!may_have_snapshot_of(cluster.bundle.cluster_id(), &files))
     }
 
     /// Deletes the snapshots that the retention no longer keeps, now that `newest` was taken.

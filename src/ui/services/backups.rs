@@ -32,7 +32,7 @@ impl api::BackupService for Ui {
             .await
             .map_err(failed)?;
         let mut dialog = Dialog::new(&(&name, &backup.spec));
-        dialog.say("Ichor takes the first snapshot at once, which shows whether the backup works.");
+        dialog.say("Ichor takes the first snapshot at once, unless the destination already has one of this cluster.");
         dialog.show_manifest(&backup);
         let advice = |tool| {
             format!("{tool} manages the cluster, so this backup probably belongs in Git, too.")
@@ -43,10 +43,9 @@ impl api::BackupService for Ui {
             .extend(gitops::tool(&cluster.metadata).map(advice));
         let outcome = dialog.check_confirmation(&user, request.confirmation.as_option())?;
         if outcome.is_confirmed() {
-            let created = object::create(client, &backup, false)
+            object::create(client, &backup, false)
                 .await
                 .map_err(failed)?;
-            request_snapshot(client, &created).await.map_err(failed)?;
         }
         Response::ok(api::CreateBackupResponse {
             review: outcome.into_review().into(),

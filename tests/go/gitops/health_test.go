@@ -56,6 +56,7 @@ func TestHealthOfBothTools(t *testing.T) {
 		{"TalosStorage", "Ready=False/Waiting Waiting=True/MachineOff", "Current", "Healthy"},
 		{"TalosStorage", "Ready=False/SizeDiffers", "Failed", "Degraded"},
 		{"TalosEtcdBackup", "Ready=True/Scheduled", "Current", "Healthy"},
+		{"TalosEtcdBackup", "Ready=False/AwaitingEtcd", "InProgress", "Healthy"},
 		{"TalosEtcdBackup", "Ready=False/SnapshotFailed", "Failed", "Degraded"},
 		// Flux needs no expressions for requests.
 		{"TalosOperation", "Complete=False/Draining", "", "Progressing Draining: text"},

@@ -456,8 +456,8 @@ pub const WARNINGS: &[(&str, &str, &str, &str)] = &[
     (
         "TalosEtcdBackup",
         "unencrypted",
-        "encryption is not set",
-        "spec.encryption is not set: anyone who can read the destination can read every Secret of the cluster",
+        "an existing or restored backup has neither `encryption` nor `noEncryption`",
+        "spec.encryption is not set: anyone who can read the destination can read every Secret of the cluster. Set it, or spec.noEncryption: true",
     ),
     (
         "TalosEtcdBackup",

@@ -157,6 +157,7 @@ async fn snapshots_are_stored_verified_and_pruned_and_the_store_is_the_truth() -
         .await?;
     desk.ready("Scheduled").await?;
     ensure_eq!(desk.listed().await?, listed);
+    a_second_backup_in_the_folder_takes_no_first_snapshot(&desk).await?;
 
     let secret = |key: &str| {
         format!(
@@ -177,7 +178,7 @@ async fn snapshots_are_stored_verified_and_pruned_and_the_store_is_the_truth() -
     check_output(&desk.now().await?, 1, &["networkPolicy.egressPorts"])?;
 
     desk.change(
-        json!({"destination": {"s3": null, "volume": {"claimName": "nfs"}}, "encryption": null}),
+        json!({"destination": {"s3": null, "volume": {"claimName": "nfs"}}, "encryption": null, "noEncryption": true}),
     )
     .await?;
     ensure!(
@@ -185,8 +186,10 @@ async fn snapshots_are_stored_verified_and_pruned_and_the_store_is_the_truth() -
             .await?
             .contains("backups.claims")
     );
+    // A destination without a snapshot gets one at once, without a request.
     std::fs::create_dir(claims.path().join("nfs"))?;
-    check_output(&desk.now().await?, 0, &["stored"])?;
+    desk.ready("Scheduled").await?;
+    ensure_eq!(desk.listed().await?.len(), 1);
     check_output(
         &desk.sh("ichor backup list", "").await?,
         0,
@@ -212,6 +215,20 @@ async fn snapshots_are_stored_verified_and_pruned_and_the_store_is_the_truth() -
         .await?;
     ensure!(events.contains("SnapshotTaken") && events.contains("PortBlocked"));
     sentinels.ensure_absent("the log and the Events", &(controller.log() + &events))
+}
+
+/// After a full loss, etcd may be empty, and a restore would choose its snapshot.
+async fn a_second_backup_in_the_folder_takes_no_first_snapshot(desk: &Desk) -> Result<()> {
+    let keys = desk.s3.keys()?;
+    let create = format!(
+        "ichor backup create second --to {}/backups/prod --ca-file ca.crt --credentials-secret kept-s3 --no-encryption
+        kubectl delete talosetcdbackup second -n {NAMESPACE}",
+        desk.s3.endpoint
+    );
+    let advice = ["took no snapshot", "ichor backup now second"];
+    check_output(&desk.sh(&create, "").await?, 0, &advice)?;
+    ensure_eq!(desk.s3.keys()?, keys);
+    Ok(())
 }
 
 /// The store refuses a signature for another region.
@@ -320,6 +337,8 @@ async fn record_0067_an_upgrade_takes_a_snapshot_first_and_a_shutdown_takes_none
     let cluster = GroundCluster::start(&plane, &plane, &setup("first")).await?;
     cluster.settled().await?;
     let (desk, nodes) = (Desk::new(&plane, "first").await?, cluster.fleet.nodes());
+    // Beside the snapshot of another program, the backup takes no first snapshot by itself.
+    desk.s3.write("empty/talos-backup.snap", b"theirs")?;
     desk.change(json!({"destination": {"s3": {"prefix": "empty"}}}))
         .await?;
     eventually("an empty list", async || {

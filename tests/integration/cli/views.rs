@@ -177,7 +177,7 @@ async fn mistakes_get_advice(admin: &Kubectl, viewer: &Kubectl) -> Result<()> {
         check_output(&ichor_as(admin, line).await?, code, &[advice])?;
     }
     let destination = json!({"volume": {"claimName": "snapshots"}});
-    let spec = json!({"clusterRef": {"name": "home"}, "schedule": "0 3 * * *", "suspend": true, "destination": destination});
+    let spec = json!({"clusterRef": {"name": "home"}, "schedule": "0 3 * * *", "suspend": true, "destination": destination, "noEncryption": true});
     admin.put(&json!({"apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosEtcdBackup", "metadata": {"name": "nightly"}, "spec": spec})).await?;
     check_output(
         &ichor_as(admin, "backup list home").await?,

@@ -8,7 +8,7 @@ use crate::crash::points::Scenario;
 use crate::crash::work::reject_next;
 use crate::crash::{CLAIM, Planes};
 use anyhow::{Context as _, Result, bail, ensure};
-use ichor_crds::{BACKUP_NOW, ClusterCa, OperationKind, TalosCluster, TalosEtcdBackup};
+use ichor_crds::{ClusterCa, OperationKind, TalosCluster, TalosEtcdBackup};
 use ichor_ground::controller::NAMESPACE;
 use ichor_ground::{ClusterSetup, GroundCluster, eventually};
 use ichor_simulator::{Action, Bundle, Database, EtcdData, Fault, NodeHandle};
@@ -168,8 +168,8 @@ impl Target {
         let name = &self.cluster.name;
         let backup = json!({
             "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosEtcdBackup",
-            "metadata": {"name": name, "namespace": NAMESPACE, "annotations": {BACKUP_NOW: "true"}},
-            "spec": {"clusterRef": {"name": name}, "schedule": "15 3 1 1 *", "destination": {"volume": {"claimName": CLAIM}}},
+            "metadata": {"name": name, "namespace": NAMESPACE},
+            "spec": {"clusterRef": {"name": name}, "schedule": "15 3 1 1 *", "destination": {"volume": {"claimName": CLAIM}}, "noEncryption": true},
         });
         apply(self.cluster.kubectl(), &backup).await?;
         let backups: Api<TalosEtcdBackup> =

@@ -161,7 +161,7 @@ fn backup() -> serde_json::Value {
         "metadata": {"name": "nightly", "namespace": "ichor-system"},
         "spec": {
             "clusterRef": {"name": "normal"}, "schedule": "0 3 * * *",
-            "destination": {"volume": {"claimName": "snapshots"}},
+            "destination": {"volume": {"claimName": "snapshots"}}, "noEncryption": true,
         },
     })
 }

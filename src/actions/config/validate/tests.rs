@@ -481,7 +481,7 @@ spec:
 async fn a_client_side_dry_run_is_checked() {
     let backup = "kind: TalosEtcdBackup
 metadata: {name: nightly}
-spec: {clusterRef: {name: prod}, schedule: '0 3 ? * 6#1', timeZone: UTC, retention: {maxAge: 30d}, destination: {volume: {claimName: nfs}}}";
+spec: {clusterRef: {name: prod}, schedule: '0 3 ? * 6#1', timeZone: UTC, retention: {maxAge: 30d}, destination: {volume: {claimName: nfs}}, noEncryption: true}";
     let reclaim = "kind: MachineReclaim
 metadata: {generateName: reclaim-}
 spec: {address: 10.5.0.7, clusterRef: {name: prod}, clusterCredentials: true}";

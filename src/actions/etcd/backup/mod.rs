@@ -27,7 +27,7 @@ use crate::actions::text::not_found;
 use anyhow::{Result, bail, ensure};
 use ichor_core::backup::{is_requested, prefix};
 use ichor_crds::conditions::{READY, SNAPSHOT_MISSING, STALE, STORE_IN_CLUSTER};
-use ichor_crds::{BACKUP_NOW, Snapshot, TalosCluster, TalosEtcdBackup, YES};
+use ichor_crds::{BACKUP_NOW, Snapshot, TalosCluster, TalosEtcdBackup, TalosEtcdBackupStatus, YES};
 use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt as _};
 use serde_json::json;
@@ -120,6 +120,32 @@ pub async fn requested_snapshot(client: &Client, mut backup: TalosEtcdBackup) ->
         (_, Some(why)) => bail!("{why}"),
         (None, None) => bail!("the request was removed, and there is no new snapshot"),
     }
+}
+
+/// Waits until the controller has reported on a new backup, and returns its first snapshot. Returns
+/// `None` if it has taken none, because the store already has a snapshot of the cluster.
+pub async fn first_snapshot(
+    client: &Client,
+    mut backup: TalosEtcdBackup,
+) -> Result<Option<Snapshot>> {
+    let mut follower = Follower::new(client, &backup);
+    let is_reported = |status: &TalosEtcdBackupStatus| status.observed_generation.is_some();
+    while !backup.status.as_ref().is_some_and(is_reported) {
+        match follower.next().await? {
+            Update::Changed(changed) => backup = *changed,
+            Update::Deleted => bail!("the backup was deleted"),
+            Update::Unreachable(_) => {}
+        }
+    }
+    if let Some(why) = problem(&backup) {
+        bail!("{why}");
+    }
+    // A backup that is created again lists the snapshots of its predecessor.
+    let status = backup.status.unwrap_or_default();
+    if status.last_schedule_time.is_none() {
+        return Ok(None);
+    }
+    Ok(status.snapshots.into_iter().next())
 }
 
 /// Returns the newest snapshot in the status of a backup.

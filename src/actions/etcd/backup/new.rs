@@ -73,6 +73,7 @@ impl NewBackup {
             suspend: None,
             retention: Some(self.retention),
             destination: BackupDestination { s3, volume },
+            no_encryption: encryption.is_none().then_some(true),
             encryption,
         };
         let mut backup = TalosEtcdBackup::new(name, spec);

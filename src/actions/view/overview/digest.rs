@@ -13,6 +13,7 @@ use ichor_core::overview::{
     RECLAIM_SUBJECT, SCHEDULED, operation_steps, revert,
 };
 use ichor_core::{InPart, OperationExt as _, cluster::access};
+use ichor_crds::conditions::backup::AWAITING_ETCD;
 use ichor_crds::conditions::storage::SIZE_DIFFERS;
 use ichor_crds::conditions::{CHANGE_FAILED, MACHINE_OFF, OVERDUE, reclaim as cause};
 use ichor_crds::conditions::{READY, STALE, WAITING, machine as reason};
@@ -265,8 +266,8 @@ pub fn assess_backup(backup: &TalosEtcdBackup) -> Assessment {
         return Assessment::unreported();
     };
     if ready.status != "True" {
-        let waits_for_operation = ready.reason == reason::OPERATION_IN_PROGRESS;
-        let level = if waits_for_operation {
+        let is_waiting = [reason::OPERATION_IN_PROGRESS, AWAITING_ETCD].contains(&&*ready.reason);
+        let level = if is_waiting {
             Level::InProgress
         } else {
             Level::Broken

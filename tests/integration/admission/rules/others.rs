@@ -218,6 +218,13 @@ fn backups() -> Vec<Row> {
         .first("retention requires count, maxAge or both; remove it to keep every snapshot"),
         row(
             kind,
+            "a new backup requires recipients or noEncryption: true, and so does an edit that removes the encryption",
+            create(json!({"encryption": null, "noEncryption": true})),
+            create(json!({"encryption": null})),
+            "set spec.encryption.recipients to the output of age-keygen -y KEY, or decline with spec.noEncryption: true",
+        ),
+        row(
+            kind,
             "the recipients for which snapshots are encrypted must be valid age public keys",
             as_is(),
             create(
@@ -237,7 +244,7 @@ fn backups() -> Vec<Row> {
             kind,
             "choosing where snapshots are stored, or for whom they are encrypted, requires verb get on the cluster's secrets bundle, because a snapshot contains the cluster's secrets",
             by_editor(Attempt::Patch("nightly", json!({"spec": {"schedule": "0 4 * * *"}}))),
-            by_editor(Attempt::Patch("nightly", json!({"spec": {"encryption": null}}))),
+            by_editor(Attempt::Patch("nightly", json!({"spec": {"encryption": null, "noEncryption": true}}))),
             "spec.destination: Forbidden: a snapshot contains the secrets of its cluster, so user \"editor\" may choose the destination and the recipients only with verb \"get\" on Secret \"prod-bundle\"",
         ),
         row(

@@ -19,6 +19,12 @@ pub fn cases() -> Vec<Case> {
         json!({"clusterRef": {"name": "prod/"}}),
         json!({}),
     ));
+    cases.push(rule(
+        "nightly",
+        "noEncryption: true contradicts encryption; remove one of them",
+        json!({"noEncryption": true}),
+        json!({"noEncryption": true, "encryption": null}),
+    ));
     cases.push(
         rule(
             "nightly",

@@ -153,7 +153,7 @@ fields!(TalosClusterStatus: automatic_reboot automatic_upgrades bootstrap ca_exp
 fields!(TalosConfigPatchSpec: cluster_ref contract patch priority secret_ref target);
 methods!(TalosConfigPatchSpec: only_machine);
 fields!(TalosConfigPatchStatus: applied_machines conditions configured_machines machines observed_generation secret_version);
-fields!(TalosEtcdBackupSpec: cluster_ref destination encryption retention schedule suspend time_zone);
+fields!(TalosEtcdBackupSpec, ..: cluster_ref destination encryption retention schedule suspend time_zone);
 fields!(TalosEtcdBackupStatus: active conditions last_schedule_time last_successful_time location next_schedule_time observed_generation
     snapshots);
 methods!(TalosMachine: dial_endpoint has_upgrade_hold hostname is_approved label);

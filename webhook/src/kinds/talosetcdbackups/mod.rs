@@ -37,6 +37,7 @@ impl AdmissionKind for TalosEtcdBackup {
         schedule::time_zone,
         shape::retention,
         shape::destination,
+        shape::encryption,
         recipient::recipients,
     ];
     const RULES: &'static [Rule<Self>] = &[shape::credentials, shape::bundle];

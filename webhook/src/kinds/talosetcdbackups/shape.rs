@@ -8,7 +8,7 @@ use crate::rules::common::{
 use crate::rules::endpoint::dial_error;
 use ichor_core::common::time::parse_duration;
 use ichor_core::common::warning::Warning;
-use ichor_crds::{BACKUP_NOW, S3_KEYS, TalosEtcdBackup};
+use ichor_crds::{BACKUP_NOW, S3_KEYS, TalosEtcdBackup, TalosEtcdBackupSpec};
 
 type Facts = crate::request::Facts<TalosEtcdBackup>;
 type Snapshot = crate::request::Snapshot<TalosEtcdBackup>;
@@ -85,6 +85,24 @@ pub(super) fn destination(facts: &Facts) -> Vec<FieldError> {
     errors
 }
 
+/// Requires recipients or `noEncryption`. A stored or restored backup may lack both
+/// [old-defects-may-stay].
+pub(super) fn encryption(facts: &Facts) -> Vec<FieldError> {
+    let is_added = match facts.old() {
+        Some(old) => old.encryption.is_some(),
+        None => !facts.is_exported,
+    };
+    if !is_added || !facts.spec().is_some_and(is_unencrypted_by_omission) {
+        return Vec::new();
+    }
+    let why = "a snapshot contains every Secret of the cluster, and the secrets bundle is stored only with an encrypted one; set spec.encryption.recipients to the output of age-keygen -y KEY, or decline with spec.noEncryption: true";
+    vec![FieldError::required("spec.encryption", why)]
+}
+
+fn is_unencrypted_by_omission(spec: &TalosEtcdBackupSpec) -> bool {
+    spec.encryption.is_none() && spec.no_encryption != Some(true)
+}
+
 /// Requires verb `get` on the Secret (confused deputy).
 pub(super) fn credentials(snapshot: &Snapshot) -> Vec<FieldError> {
     let secret = snapshot.findings.credentials.as_ref();
@@ -113,10 +131,11 @@ pub(super) fn credentials_missing(snapshot: &Snapshot) -> Option<Warning> {
     missing.then(|| missing_secret_warning(CREDENTIALS, &secret.name, &keys))
 }
 
+/// Warns about a stored or restored backup that neither has nor declines encryption.
 pub(super) fn unencrypted(snapshot: &Snapshot) -> Option<String> {
     let spec = snapshot.facts.spec()?;
-    spec.encryption.is_none().then(|| {
-        "spec.encryption is not set: anyone who can read the destination can read every Secret of the cluster".to_owned()
+    is_unencrypted_by_omission(spec).then(|| {
+        "spec.encryption is not set: anyone who can read the destination can read every Secret of the cluster. Set it, or spec.noEncryption: true".to_owned()
     })
 }
 

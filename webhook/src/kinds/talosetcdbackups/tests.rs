@@ -169,6 +169,7 @@ async fn snapshots_are_never_sent_unencrypted_and_the_cluster_is_immutable() {
             json!("http://s3.example.com"),
         ),
         ("/spec/encryption", Value::Null),
+        ("/spec/noEncryption", json!(true)),
     ]);
     create(stub(), &clear)
         .await
@@ -177,6 +178,33 @@ async fn snapshots_are_never_sent_unencrypted_and_the_cluster_is_immutable() {
     update(stub(), &stored(&[]), &moved).await.check(
         "spec.clusterRef: Forbidden: cannot change after creation; create another TalosEtcdBackup",
     );
+}
+
+#[tokio::test]
+async fn only_a_stored_or_restored_backup_may_neither_have_nor_decline_encryption() {
+    let refusal = "spec.encryption: Required value: a snapshot contains every Secret";
+    let warning = "spec.encryption is not set";
+    let omitted = ("/spec/encryption", Value::Null);
+    let declined = [omitted.clone(), ("/spec/noEncryption", json!(true))];
+    let not_declined = [omitted.clone(), ("/spec/noEncryption", json!(false))];
+    let plain = stored(std::slice::from_ref(&omitted));
+
+    for changes in [std::slice::from_ref(&omitted), &not_declined] {
+        create(stub(), &backup(changes)).await.check(refusal);
+        let edited = stored(changes);
+        update(stub(), &stored(&[]), &edited).await.check(refusal);
+    }
+    create(stub(), &backup(&declined)).await.check_warning("");
+    let edited = stored(&declined);
+    let response = update(stub(), &stored(&[]), &edited).await;
+    response.check_warning("");
+
+    let edited = stored(&[omitted, ("/spec/schedule", json!("@daily"))]);
+    update(stub(), &plain, &edited).await.check_warning(warning);
+    let fields = json!({"f:metadata": {"f:annotations": {"f:ichor.maesh.dev/requested-by": {}}}});
+    let managers = json!([{"manager": "velero", "operation": "Update", "fieldsV1": fields}]);
+    let restored = with(plain, &[("/metadata/managedFields", managers)]);
+    create(stub(), &restored).await.check_warning(warning);
 }
 
 /// The caller must be allowed to read the credentials, also when the destination changes (confused deputy).
@@ -216,9 +244,6 @@ async fn the_caller_may_read_the_credentials() {
 #[tokio::test]
 async fn probable_mistakes_cause_warnings() {
     create(stub(), &backup(&[])).await.check_warning("");
-    create(stub(), &backup(&[("/spec/encryption", Value::Null)]))
-        .await
-        .check_warning("spec.encryption is not set");
     for (schedule, want) in [
         ("*/5 * * * *", ""),
         ("0,30 3 * * *", ""),

@@ -49,7 +49,7 @@ pub(super) fn machine(uuid: &str, hostname: &str) -> Value {
 
 fn backup() -> Value {
     let s3 = json!({"endpoint": "https://s3.example.com", "bucket": "b", "credentialsSecretRef": {"name": "pasted"}});
-    json!({"clusterRef": {"name": "prod"}, "schedule": "0 3 * * *", "destination": {"s3": s3}})
+    json!({"clusterRef": {"name": "prod"}, "schedule": "0 3 * * *", "destination": {"s3": s3}, "noEncryption": true})
 }
 
 #[allow(
