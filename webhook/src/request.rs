@@ -110,8 +110,7 @@ pub(crate) trait AdmissionKind:
         std::future::ready(None)
     }
 
-    /// Whether the request creates an action again that Flux, Argo CD or the policy for power cuts
-    /// has created before.
+    /// Whether an applied file or the export of a power cut's shutdown may create an action again.
     /// Admission then marks it as a copy [git-repeats-nothing].
     fn is_repeated(
         _: &Facts<Self>,
@@ -192,7 +191,7 @@ pub(crate) struct Facts<K: AdmissionKind> {
     pub(crate) is_started: bool,
     /// The stored spec and status of an action, if the request sets its annotation `retry` to `true`.
     pub(crate) retried: Option<Box<(K::Spec, K::Status)>>,
-    /// New annotations of Ichor that come from an applied file.
+    /// New or changed annotations of Ichor that come from an applied file.
     pub(crate) applied_annotations: BTreeSet<String>,
     /// The paths of the fields that a new or changed spec has without content, as far as admission can see them.
     pub(crate) blank_fields: Vec<String>,

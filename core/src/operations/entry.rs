@@ -8,7 +8,7 @@ use super::{CONSENT, Halt, OperationFacts, Report, in_progress, late_return};
 use crate::Next;
 use crate::common::applied::is_applied;
 use crate::common::time::{elapsed, in_words};
-use crate::git::tools::Tool;
+use crate::git::repeats::{WHY_COPY, file_remedy};
 use ichor_crds::OperationKind::{
     CiliumUpgrade, EtcdRestore, KubernetesUpgrade, ReplaceControlPlane, TalosUpgrade,
 };
@@ -110,12 +110,13 @@ fn is_under_way(status: &TalosOperationStatus) -> bool {
     status.phase == OperationPhase::ShutDown || is_recorded
 }
 
-/// A copy from a backup or an export starts nothing [copies-start-nothing].
+/// A copy starts nothing [copies-start-nothing] [git-repeats-nothing].
 fn copied(snapshot: &OperationFacts) -> Report {
-    let advice = if Tool::of(&snapshot.operation.metadata).is_some() {
-        "the operation is a copy of an earlier request, so Ichor does not carry it out. Remove its file from Git. To start it instead"
-    } else {
-        "the operation is a copy, for example from a backup, so Ichor does not carry it out. To start it"
+    let advice = match file_remedy(&snapshot.operation) {
+        Some(remedy) => format!(
+            "the operation is a copy, because {WHY_COPY}, so Ichor does not carry it out. {remedy}. To start it instead"
+        ),
+        None => "the operation is a copy, for example from a backup, so Ichor does not carry it out. To start it".to_owned(),
     };
     let text = format!("{advice}, remove its annotation {COPIED}");
     let draft = snapshot.draft().halted(Halt::wait(reason::COPIED, text));

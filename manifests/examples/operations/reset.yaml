@@ -1,5 +1,5 @@
 # Wipes one machine, which returns in maintenance mode, keeps its TalosMachine and is configured again. Requires verb
-# "wipe" on talosmachines.
+# "wipe" on talosmachines. Use kubectl create: an applied file never repeats a wipe.
 apiVersion: ichor.maesh.dev/v1alpha1
 kind: TalosOperation
 metadata:

@@ -6,7 +6,7 @@ use crate::actions::text::rows::visible;
 use ichor_core::backup::wiped::EtcdState;
 use ichor_core::common::applied::is_applied;
 use ichor_core::common::text::listed;
-use ichor_core::git::repeats::is_harmful;
+use ichor_core::git::repeats::Harm;
 use ichor_core::git::tools::Tool;
 use ichor_core::operations::preflight::{unaccepted, unconfirmed_claims};
 use ichor_core::operations::{Kind, wipe};
@@ -36,20 +36,23 @@ pub fn deletion_warnings(operation: &TalosOperation) -> Vec<String> {
 }
 
 fn created_again(operation: &TalosOperation) -> Option<String> {
-    let is_harmful = is_harmful(operation.spec.kind);
-    let Some(tool) = Tool::of(&operation.metadata) else {
-        let text = "The next apply of its file would create this operation again, and Ichor would carry it out anew. Remove that file first.";
-        return (is_harmful && is_applied(operation)).then(|| text.to_owned());
+    const COPY: &str = "as a copy that starts nothing";
+    const REPEAT: &str = "and Ichor would carry it out anew";
+    let harm = Harm::of(operation.spec.kind);
+    if let Some(tool) = Tool::of(&operation.metadata) {
+        let effect = if harm.is_some() { COPY } else { REPEAT };
+        return Some(format!(
+            "{} would create this operation again, {effect}. Remove it from Git first.",
+            tool.name
+        ));
+    }
+    let effect = match harm? {
+        Harm::Wipe => COPY,
+        Harm::Outage => REPEAT,
     };
-    let effect = if is_harmful {
-        "as a copy that starts nothing"
-    } else {
-        "and Ichor would carry it out anew"
-    };
-    Some(format!(
-        "{} would create this operation again, {effect}. Remove it from Git first.",
-        tool.name
-    ))
+    is_applied(operation).then(|| {
+        format!("The next apply of its file would create this operation again, {effect}. Remove that file first.")
+    })
 }
 
 fn unfinished(operation: &TalosOperation) -> Option<String> {
@@ -192,7 +195,12 @@ mod tests {
             (json!({}), "ichor-cli", None, ""),
             (json!({}), "ichor-cli", Some("a1"), "left etcd"),
             (flux, "other", None, "starts nothing. Remove it from Git"),
-            (json!({}), "kubectl", None, "anew. Remove that file"),
+            (
+                json!({}),
+                "kubectl",
+                None,
+                "starts nothing. Remove that file",
+            ),
         ] {
             let operation = json!({
                 "metadata": {"name": "remove-1", "labels": labels, "managedFields": [{"manager": manager}]},

@@ -1,8 +1,7 @@
-//! Records in a Lease which wipes and shutdowns Flux or Argo CD has created. These tools create a
-//! deleted TalosOperation again. With the Lease, admission recognizes such an object as a repeat
-//! [git-repeats-nothing].
+//! Records in a Lease the wipes, restores and shutdowns that a file could create again. With the
+//! Lease, admission recognizes such an object as a repeat [git-repeats-nothing].
 
-use crate::kit::{Manager, Store};
+use crate::kit::Manager;
 use ichor_core::git::repeats::{LEASE, needs_record, record};
 use ichor_crds::TalosOperation;
 use k8s_openapi::api::coordination::v1::Lease;
@@ -10,37 +9,38 @@ use kube::Api;
 use kube::api::PostParams;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{Mutex, Notify};
+use tokio::sync::Mutex;
+use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
 /// Time between two attempts to write the Lease.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Writes the Lease that records the operations from Flux and Argo CD.
+/// Writes the Lease that records the operations.
 pub struct Repeats {
     /// The mutex keeps concurrent writes from failing with a conflict.
     leases: Mutex<Api<Lease>>,
 }
 
 impl Repeats {
-    /// Starts a task that records the cached operations. Recording them in the reconciler is not
-    /// enough, because the reconciler skips ended operations. An operation may have ended under an
-    /// earlier release of Ichor, or before Flux or Argo CD took it over.
+    /// Starts a task that records the operations that the watch reports. Recording them in the
+    /// reconciler is not enough, because it skips ended and deleted operations. An operation may have
+    /// ended under an earlier release of Ichor, or may be cancelled before its first reconcile.
     pub(super) fn watch(manager: &mut Manager) -> Arc<Self> {
         let leases = Api::namespaced(manager.client.clone(), &manager.namespace);
         let repeats = Arc::new(Self {
             leases: Mutex::new(leases),
         });
-        let changed = Arc::new(Notify::new());
-        let notifier = Arc::clone(&changed);
+        let (sender, seen) = unbounded_channel();
         manager.on_change::<TalosOperation>(
             |before, now| needs_record(before) != needs_record(now),
             move |operation| {
                 if needs_record(operation) {
-                    notifier.notify_one();
+                    // The receiver is gone only while the controller stops.
+                    sender.send(operation.clone()).ok();
                 }
             },
         );
-        let work = Arc::clone(&repeats).record_on_change(manager.store(), changed);
+        let work = Arc::clone(&repeats).record_seen(seen);
         let stop = manager.stop();
         manager.spawn("record of requests", async move {
             stop.run_until_cancelled(work).await;
@@ -70,18 +70,17 @@ impl Repeats {
         Ok(())
     }
 
-    /// Records all cached operations whenever `changed` is notified. A failed write is retried.
-    async fn record_on_change(self: Arc<Self>, store: Store<TalosOperation>, changed: Arc<Notify>) {
+    /// Records the operations that arrive in `seen`. A failed write is retried.
+    async fn record_seen(self: Arc<Self>, mut seen: UnboundedReceiver<TalosOperation>) {
         loop {
-            changed.notified().await;
-            let stored = store.all();
-            let operations: Vec<&TalosOperation> = stored
-                .iter()
-                .filter(|operation| operation.is_complete())
-                .map(|operation| operation.object())
-                .collect();
+            let mut batch = Vec::new();
+            if seen.recv_many(&mut batch, usize::MAX).await == 0 {
+                // A task must not end before the controller stops.
+                return std::future::pending().await;
+            }
+            let operations: Vec<&TalosOperation> = batch.iter().collect();
             while let Err(error) = self.record(&operations).await {
-                tracing::warn!(%error, "the requests of Flux or Argo CD could not be recorded; retrying");
+                tracing::warn!(%error, "wipes or shutdowns could not be recorded; retrying");
                 tokio::time::sleep(RETRY_INTERVAL).await;
             }
         }

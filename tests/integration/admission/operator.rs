@@ -65,7 +65,7 @@ async fn only_an_admin_resumes_a_reset_that_has_waited_for_weeks() -> Result<()>
         "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosOperation", "metadata": {"name": "lapsed", "namespace": NAMESPACE},
         "spec": {"clusterRef": {"name": "lapsed"}, "kind": "reset", "node": {"name": machine, "confirm": machine}},
     });
-    admin.apply(&reset.to_string()).await?;
+    admin.create(&reset).await?;
     let status_with = async |field: &str| {
         eventually(field, async || {
             let status = stored(&admin, "talosoperation", "lapsed").await?["status"].take();

@@ -189,7 +189,7 @@ async fn refuses_bad_snapshots_and_keys(desk: &Desk) -> Result<()> {
         "kubectl create secret generic other -n {NAMESPACE} --from-file=identity=other.txt"
     ))
     .await?;
-    desk.kubectl.apply(&operation.to_string()).await?;
+    desk.kubectl.create(&operation).await?;
     let paused = desk.sh("ichor operation follow by-hand", "").await?;
     check_output(
         &paused,

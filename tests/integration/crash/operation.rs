@@ -3,7 +3,7 @@
 
 use crate::crash::Planes;
 use crate::crash::calls::{UPLOAD, changes_machine};
-use crate::crash::objects::{apply, merge, wait_until_unlocked};
+use crate::crash::objects::{merge, wait_until_unlocked};
 use crate::crash::points::Scenario;
 use crate::crash::target::Target;
 use crate::crash::work::{End, Work, describe, is_rejected};
@@ -69,7 +69,14 @@ impl Operation {
             "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosOperation",
             "metadata": {"name": name, "namespace": NAMESPACE}, "spec": self.target.spec,
         });
-        apply(self.target.cluster.kubectl(), &operation).await
+        // An applied wipe would be a copy, because the cluster is new. The replica that admits it may have just ended.
+        eventually("the operation to be admitted", async || {
+            if self.operations.get_opt(name).await?.is_none() {
+                self.target.cluster.kubectl().create(&operation).await?;
+            }
+            Ok(Some(()))
+        })
+        .await
     }
 
     /// Runs the failed step again.

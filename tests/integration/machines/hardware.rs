@@ -123,15 +123,15 @@ async fn a_first_control_plane_needs_its_own_installer_and_is_reset_in_its_first
     .await?;
 
     let name = node.name();
-    apply(&json!({
+    let reset = json!({
         "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosOperation",
         "metadata": {"name": "signed", "namespace": NAMESPACE},
         "spec": {
             "clusterRef": {"name": "signed"}, "kind": "reset",
             "node": {"name": name, "confirm": name, "force": true, "confirmClusterName": "signed"},
         },
-    }))
-    .await?;
+    });
+    ground().await?.plane.kubectl().create(&reset).await?;
     let client = ground().await?.plane.client().await?;
     let operations: Api<TalosOperation> = Api::namespaced(client, NAMESPACE);
     eventually("the end of the reset", async || {

@@ -10,6 +10,7 @@ mod own_controller;
 mod power_cut;
 mod preflight;
 mod releases;
+mod repeats;
 mod rollouts;
 pub mod storage;
 mod surprises;
@@ -21,6 +22,7 @@ mod window;
 
 use crate::common;
 use anyhow::{Context as _, Result, ensure};
+use ichor_core::git::repeats::Harm;
 use ichor_crds::conditions::machine::{CLUSTER_SHUTTING_DOWN, CLUSTER_TRANSITIONING};
 use ichor_crds::conditions::{SHUTDOWN, WAITING};
 use ichor_crds::{ABANDON, OperationPhase, RETRY, TalosMachine, TalosOperation};
@@ -99,7 +101,21 @@ impl Target {
             "metadata": {"name": name, "namespace": NAMESPACE}, "spec": spec,
         });
         let kubectl = self.cluster.kubectl();
+        let kind = serde_json::from_value(operation["spec"]["kind"].clone())?;
+        // The cluster has just been applied, so an applied wipe would be a copy.
+        if Harm::of(kind) == Some(Harm::Wipe) {
+            return kubectl.create(&operation).await.map(drop);
+        }
         kubectl.apply(&operation.to_string()).await.map(drop)
+    }
+
+    /// Hides that the cluster was applied. That replaces the wait for the hour in which each applied wipe is a copy.
+    async fn skip_first_hour(&self) -> Result<()> {
+        let (kubectl, name) = (self.cluster.kubectl(), &self.cluster.name);
+        let change = json!({"metadata": {"managedFields": [{}]}});
+        let changed = kubectl.merge("taloscluster", name, &change, &[]).await?;
+        ensure!(changed.ok, "{changed:?}");
+        Ok(())
     }
 
     async fn change(&self, name: &str, change: &Value) -> Result<()> {

@@ -113,6 +113,7 @@ async fn restored_operations_and_machines_stop_and_block_nothing() -> Result<()>
 #[tokio::test]
 async fn a_reset_from_flux_runs_once_although_its_object_is_deleted() -> Result<()> {
     let target = Target::start("repeated", 1, 1).await?;
+    target.skip_first_hour().await?;
     let (kubectl, worker) = (target.cluster.kubectl(), target.cluster.node("worker-1")?);
     let name = worker.hostname();
     let reset = json!({

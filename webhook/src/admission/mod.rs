@@ -402,7 +402,8 @@ fn collect_facts<K: AdmissionKind>(
         Some(_) | None => None,
     };
     let is_new = |key: &String| {
-        !old_annotations.contains_key(key) && !ADMISSION_RECORDS.contains(&key.as_str())
+        annotations.get(key) != old_annotations.get(key)
+            && !ADMISSION_RECORDS.contains(&key.as_str())
     };
     let applied_annotations = object
         .filter(|_| annotations.keys().any(is_new))

@@ -1,7 +1,7 @@
 //! An object in a review, of which only the required parts are decoded.
 
 use crate::request::Origin;
-use ichor_core::common::applied::{LAST_APPLIED, is_applied};
+use ichor_core::common::applied::{CLIENT_SIDE_APPLY, LAST_APPLIED, is_applied};
 use ichor_core::common::requester::CONTROLLER_MANAGER;
 use ichor_core::config::target::blank;
 use ichor_core::git::tools::Tool;
@@ -136,12 +136,23 @@ impl<'a> Stored<'a> {
     pub(crate) fn applied(&self) -> BTreeSet<String> {
         let file = self.annotation(LAST_APPLIED).unwrap_or_default();
         let file: Applied = serde_json::from_str(file).unwrap_or_default();
-        let managers = self.managers().into_iter();
-        let applies = managers.filter(|it| it.operation == "Apply");
-        let fields = applies.flat_map(|it| it.fields.metadata.annotations);
-        let fields = fields.filter_map(|(key, _)| Some(key.strip_prefix("f:")?.to_owned()));
-        let keys = file.metadata.annotations.into_keys().chain(fields);
-        keys.filter(|key| key.starts_with(ICHOR_PREFIX)).collect()
+        let mut keys: BTreeSet<String> = file.metadata.annotations.into_keys().collect();
+        let (appliers, others): (Vec<_>, Vec<_>) = self
+            .managers()
+            .into_iter()
+            .partition(Manager::applies_files);
+        // The last applied file may still have an annotation that a person has now set by hand.
+        for key in others.iter().flat_map(Manager::annotations) {
+            keys.remove(key);
+        }
+        keys.extend(
+            appliers
+                .iter()
+                .flat_map(Manager::annotations)
+                .map(str::to_owned),
+        );
+        keys.retain(|key| key.starts_with(ICHOR_PREFIX));
+        keys
     }
 
     /// The paths of the fields without content, in the spec and in the applied file.
@@ -179,6 +190,7 @@ impl<'a> Stored<'a> {
     pub(crate) fn origin(&self) -> Origin {
         let entries = self.managers().into_iter().map(|entry| ManagedFieldsEntry {
             manager: entry.name,
+            operation: Some(entry.operation.into_owned()),
             ..ManagedFieldsEntry::default()
         });
         let object = DynamicObject {
@@ -252,6 +264,23 @@ struct Manager<'a> {
     fields: Fields,
 }
 
+impl Manager<'_> {
+    /// The keys of the annotations that it owns.
+    fn annotations(&self) -> impl Iterator<Item = &str> {
+        let fields = self.fields.metadata.annotations.keys();
+        fields.filter_map(|key| key.strip_prefix("f:"))
+    }
+
+    /// Whether it is known to apply files. Any other program may set an annotation once, like `kubectl annotate`.
+    fn applies_files(&self) -> bool {
+        let name = self.name.as_deref().unwrap_or_default();
+        self.operation == "Apply"
+            || [CLIENT_SIDE_APPLY, "helm"].contains(&name)
+            || Tool::of_manager(name).is_some()
+            || self.annotations().any(|key| key == LAST_APPLIED)
+    }
+}
+
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Fields {
@@ -293,6 +322,17 @@ mod tests {
             ),
             (
                 json!({"managedFields": [{"operation": "Update", "fieldsV1": fields}]}),
+                false,
+            ),
+            (
+                json!({"managedFields": [{"manager": "helm", "operation": "Update", "fieldsV1": fields}]}),
+                true,
+            ),
+            (
+                json!({
+                    "annotations": {key: "true", LAST_APPLIED: file},
+                    "managedFields": [{"manager": "kubectl-annotate", "operation": "Update", "fieldsV1": fields}],
+                }),
                 false,
             ),
             (json!({"managedFields": "?"}), false),

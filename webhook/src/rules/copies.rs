@@ -1,8 +1,9 @@
 //! Copies of requests start nothing [copies-start-nothing]. The annotations of admission show them: a new object that
 //! already has some comes from a backup or an export. Nothing else distinguishes it, because the API server gives it a new
-//! creation time and no status. A wipe or a shutdown that Flux or Argo CD creates again is a copy, too [git-repeats-nothing].
+//! creation time and no status. A wipe that an applied file creates again is a copy, too [git-repeats-nothing].
 
 use crate::request::{AdmissionKind, Facts, Origin, Snapshot};
+use ichor_core::git::repeats::WHY_COPY;
 use ichor_crds::{
     COPIED, DECIDED_BY, DECISION_ID, REQUEST_ID, REQUESTED_AT, REQUESTED_BY, REQUESTED_BY_UID, YES,
 };
@@ -65,10 +66,14 @@ pub(crate) fn copied<K: AdmissionKind>(snapshot: &Snapshot<K>) -> Option<String>
     let is_copy = facts.created().is_some() && facts.annotations.contains_key(COPIED);
     is_copy.then(|| {
         let (resource, namespace) = (K::RESOURCE, &facts.namespace);
-        let advice = if facts.origin == Some(Origin::Git) {
-            "this is a copy of an earlier request, so Ichor does not carry it out. Remove its file from Git. To start it instead"
-        } else {
-            "this is a copy from a backup or an export, so Ichor does not carry it out. To start it"
+        let remedy = match facts.origin {
+            Some(Origin::Git) => Some("Remove its file from Git"),
+            Some(Origin::AppliedFile) if !facts.is_exported => Some("Remove its file"),
+            Some(Origin::AppliedFile | Origin::Command | Origin::Controller) | None => None,
+        };
+        let advice = match remedy {
+            Some(remedy) => format!("this is a copy that starts nothing: {WHY_COPY}. {remedy}. To start it instead"),
+            None => "this is a copy from a backup or an export, so Ichor does not carry it out. To start it".to_owned(),
         };
         format!("{advice}: kubectl annotate {resource} NAME -n {namespace} {COPIED}-")
     })

@@ -10,6 +10,7 @@ pub(crate) mod machine_state;
 pub(crate) mod owners;
 pub(crate) mod patch_secret;
 pub(crate) mod rendered;
+pub(crate) mod retry;
 pub(crate) mod schematic;
 pub(crate) mod target;
 pub(crate) mod versions;

@@ -2,6 +2,7 @@
 
 use super::versions::upgrade_step;
 use super::wording::{GOES_ON, in_git};
+use crate::git::repeats::file_remedy;
 use crate::git::tools::Tool;
 use crate::operations::preflight::{unaccepted, unconfirmed_claims};
 use crate::operations::queue::waiting_reason;
@@ -89,10 +90,11 @@ pub fn operation_steps(state: State<'_>, object: &TalosOperation) -> Vec<Step> {
         }
         State::Failed(_) => return failure_row(object),
         State::Copied => Step::kubectl(
-            if Tool::of(&object.metadata).is_some() {
-                "It repeats an earlier request, so Ichor does not carry it out. Remove its file from Git. To carry it out instead"
-            } else {
-                "It comes from a backup or an export, so Ichor does not carry it out. To carry it out after all"
+            match file_remedy(object) {
+                Some(remedy) => format!(
+                    "It may repeat an earlier request, so Ichor does not carry it out. {remedy}. To carry it out instead"
+                ),
+                None => "It comes from a backup or an export, so Ichor does not carry it out. To carry it out after all".to_owned(),
             },
             format!("annotate talosoperation {name} {COPIED}-"),
         ),

@@ -7,6 +7,7 @@ use super::state::{
 use super::warnings::{Edited, Warnings};
 use ichor_core::common::schema::{Mistake, Schemas};
 use ichor_core::common::text::listed;
+use ichor_core::git::repeats::retry;
 use ichor_core::git::tools::{TOOLS, Tool};
 use ichor_webhook::{DryRun, Settings};
 use serde::Deserialize as _;
@@ -27,6 +28,11 @@ pub(super) async fn apply(
 ) -> Objects {
     let mut applied = old.objects.clone();
     let mut edited = Vec::new();
+    // Admission recognizes an applied annotation by its field manager, which a file does not have.
+    for file in new.objects.values().chain(&new.requests) {
+        let refusal = retry::refusal_of_file(file, &settings.namespace);
+        report_refusal(report, file, refusal.as_slice());
+    }
     // First check each edit on its own against the old objects, because Flux does a dry run of
     // every object before it applies the first one.
     let before = DryRun::new(settings.clone(), old.objects.values());

@@ -40,7 +40,7 @@ async fn a_reset_waits_for_the_trial_and_leaves_no_failed_change() -> Result<()>
         "metadata": {"name": "trial", "namespace": NAMESPACE},
         "spec": {"clusterRef": {"name": NAME}, "kind": "reset", "node": {"name": hosts[1], "confirm": hosts[1]}},
     });
-    kubectl.apply(&reset.to_string()).await?;
+    kubectl.create(&reset).await?;
     let reason = "{.status.conditions[?(@.type==\"Waiting\")].reason}";
     operation_shows(&kubectl, reason, CHANGE_PENDING).await?;
     ensure_eq!(cluster.calls("Reset"), [0, 0]);

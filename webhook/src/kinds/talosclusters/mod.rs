@@ -25,6 +25,7 @@ use crate::request::{
 };
 use crate::review::denial::FailedLookup;
 use crate::rules::blank;
+use crate::rules::retry;
 use crate::rules::versions::{Minor, NEWEST_CONTRACT};
 use ichor_certs::bundle::ValueError;
 use ichor_crds::{
@@ -82,6 +83,7 @@ impl AdmissionKind for TalosCluster {
         power::ups,
         shape::immutable_bundle,
         shape::immutable_bootstrap,
+        retry::of_cluster,
     ];
     const RULES: &'static [Rule<Self>] = &[
         upgrade::one_minor_at_a_time,

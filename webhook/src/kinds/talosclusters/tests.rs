@@ -694,12 +694,8 @@ async fn annotations_request_a_bootstrap_or_a_discovery() {
         ..empty()
     };
     let refused = "user \"alice\" cannot retry the Bootstrap of clusters in namespace ichor-system: requires verb \"approve\" on talosclusters.ichor.maesh.dev (granted by role ichor-admin)";
-    for (name, refusal, warning) in [
-        (
-            "retry",
-            refused,
-            "every apply may request another bootstrap",
-        ),
+    for (name, refusal, in_file) in [
+        ("retry", refused, "every apply may bootstrap etcd again"),
         ("discover-now", "", "every apply starts a discovery"),
     ] {
         let key = format!("ichor.maesh.dev/{name}");
@@ -719,9 +715,12 @@ async fn annotations_request_a_bootstrap_or_a_discovery() {
             )],
         );
         update(empty(), &plain, &by_hand).await.check_warning("");
-        update(empty(), &plain, &applied)
-            .await
-            .check_warning(warning);
+        let response = update(empty(), &plain, &applied).await;
+        if name == "retry" {
+            response.check(in_file);
+        } else {
+            response.check_warning(in_file);
+        }
     }
 }
 

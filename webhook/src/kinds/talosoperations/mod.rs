@@ -5,6 +5,7 @@ mod consent;
 mod immutable;
 mod node;
 mod reference;
+mod repeat;
 mod shape;
 #[cfg(test)]
 mod tests;
@@ -14,18 +15,17 @@ mod warning;
 use crate::lookups::{ClusterLookup, Found, Lookups, Permission, Secret};
 use crate::paths::{Paths, paths};
 use crate::ports::Selector;
-use crate::request::{AdmissionKind, DefaultValue, FieldRule, Origin, Rule, WarningRule, warnings};
+use crate::request::{AdmissionKind, DefaultValue, FieldRule, Rule, WarningRule, warnings};
 use crate::review::denial::FailedLookup;
 use crate::review::object_names::{machine_name, named};
 use crate::rules::blank;
 use crate::rules::common::{self, cluster_exists};
-use crate::rules::copies;
+use crate::rules::{copies, retry};
 use candidates::Candidates;
-use ichor_core::git::repeats;
 use ichor_core::operations::{Kind, Request, Verb, wipe};
 use ichor_crds::{
-    AUTOMATIC, MachineTarget, OperationKind, TalosCluster, TalosEtcdBackup, TalosMachine,
-    TalosOperation, TalosOperationSpec, is_object_name,
+    MachineTarget, OperationKind, TalosCluster, TalosEtcdBackup, TalosMachine, TalosOperation,
+    TalosOperationSpec, is_object_name,
 };
 use serde_json::Value;
 use tokio::try_join;
@@ -66,6 +66,7 @@ impl AdmissionKind for TalosOperation {
         consent::accepted_settings,
         immutable::only_paused_changes,
         immutable::started_restore_cannot_pause,
+        retry::of_wipe,
     ];
     const RULES: &'static [Rule<Self>] = &[
         cluster_exists,
@@ -168,25 +169,7 @@ impl AdmissionKind for TalosOperation {
     }
 
     async fn is_repeated(facts: &Facts, lookups: &Lookups<'_>) -> Result<bool, FailedLookup> {
-        let Some(spec) = facts.created() else {
-            return Ok(false);
-        };
-        // The shutdown for a power cut usually skips the webhook, so its export lacks the
-        // annotations that show other copies [copies-start-nothing].
-        if Request::of(spec).has_deadline() && facts.labels.contains_key(AUTOMATIC) {
-            return Ok(facts.origin != Some(Origin::Controller));
-        }
-        let may_be_recorded = facts.origin == Some(Origin::Git)
-            && repeats::is_harmful(spec.kind)
-            && facts.is_in_ichor_namespace();
-        if !may_be_recorded {
-            return Ok(false);
-        }
-        let lease = lookups
-            .lease(repeats::LEASE)
-            .await
-            .map_err(|error| error.about("whether this request has run before"))?;
-        Ok(lease.is_some_and(|lease| repeats::is_recorded(&lease, &facts.name, spec)))
+        repeat::is_repeated(facts, lookups).await
     }
 
     fn audit(facts: &Facts) -> Vec<(&'static str, String)> {

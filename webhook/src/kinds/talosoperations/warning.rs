@@ -4,7 +4,7 @@ use super::{Snapshot, kind_name};
 use crate::request::Origin;
 use crate::rules::common::short;
 use ichor_core::cluster::warnings::PlanWarning;
-use ichor_core::git::repeats;
+use ichor_core::git::repeats::Harm;
 use ichor_core::operations::{Kind, NodeAction, Request, waits_for};
 use ichor_crds::{MachineRole, OperationPhase, RETRY, TalosOperation, YES};
 
@@ -91,12 +91,12 @@ pub(super) fn retry_value(snapshot: &Snapshot) -> Option<String> {
     })
 }
 
-/// Warns about a wipe or a shutdown in a file that kubectl may apply again. A script may intend the
+/// Warns about a shutdown or a power-off in a file that kubectl may apply again. A script may intend the
 /// repeat, so it is not marked as a copy [git-repeats-nothing].
 pub(super) fn applied(snapshot: &Snapshot) -> Option<String> {
     let facts = &snapshot.facts;
-    let is_harmful = repeats::is_harmful(facts.created()?.kind);
-    (is_harmful && facts.origin == Some(Origin::AppliedFile)).then(|| {
+    let is_outage = Harm::of(facts.created()?.kind) == Some(Harm::Outage);
+    (is_outage && facts.origin == Some(Origin::AppliedFile)).then(|| {
         "this request comes from an applied file. If its object is deleted, the next apply runs it again. Remove the file afterwards, or use kubectl create".to_owned()
     })
 }

@@ -4,6 +4,7 @@ use super::lookups::{CP, OTHER, operation, stub};
 use crate::ports::{Access, LookupError};
 use crate::stub::Stub;
 use crate::test_webhook::{create, object, update, with};
+use ichor_core::common::applied::LAST_APPLIED;
 use ichor_core::git::repeats;
 use ichor_crds::AUTOMATIC;
 use k8s_openapi::api::coordination::v1::Lease;
@@ -105,13 +106,15 @@ async fn a_new_object_with_annotations_of_admission_is_marked() {
 }
 
 fn written_by(manager: &str, object: Value) -> Value {
-    let entry = json!({"manager": manager, "operation": "Apply", "time": NOW});
+    let is_server_side = matches!(manager, "kubectl" | "kustomize-controller");
+    let operation = if is_server_side { "Apply" } else { "Update" };
+    let entry = json!({"manager": manager, "operation": operation, "time": NOW});
     with(object, &[("/metadata/managedFields", json!([entry]))])
 }
 
 /// [git-repeats-nothing]
 #[tokio::test]
-async fn a_recorded_request_from_git_is_a_copy_and_one_from_kubectl_gets_a_warning() {
+async fn a_recorded_shutdown_from_git_is_a_copy_and_one_from_kubectl_gets_a_warning() {
     const FLUX: &str = "kustomize-controller";
     const COPY: &str = "Remove its file from Git. To start it instead: kubectl annotate";
     const APPLIED: &str = "the next apply runs it again";
@@ -141,6 +144,128 @@ async fn a_recorded_request_from_git_is_a_copy_and_one_from_kubectl_gets_a_warni
         response.check_warning(want);
         let mark = &response.object["metadata"]["annotations"][COPIED];
         assert_eq!(mark == "true", want == COPY, "{what}");
+    }
+}
+
+/// [git-repeats-nothing]
+#[tokio::test]
+async fn an_applied_wipe_is_a_copy_if_it_is_on_record_or_its_cluster_is_new() {
+    const OLD: &str = "2026-11-29T11:00:00Z";
+    const NEW: &str = "2026-11-29T11:00:01Z";
+    let restore = json!({"backupRef": {"name": "nightly"}, "snapshot": "s1", "confirm": "prod"});
+    let replace = json!({"machine": CP, "replacement": OTHER, "confirm": CP});
+    let wipes = [
+        on_machine("reset"),
+        on_machine("remove"),
+        operation("replaceControlPlane", "replaceControlPlane", replace),
+        operation("etcdRestore", "etcdRestore", restore),
+    ];
+    // Columns: the field manager, whether the request is on record, the creation of its cluster, and the result.
+    for (manager, is_recorded, created, is_copy) in [
+        ("kubectl", false, OLD, false),
+        ("kubectl", true, OLD, true),
+        ("kubectl", false, NEW, true),
+        ("kubectl-client-side-apply", true, OLD, true),
+        ("helm", true, OLD, true),
+        ("argocd-controller", true, OLD, true),
+        ("kustomize-controller", false, NEW, true),
+        ("kubectl-create", true, NEW, false),
+        ("ichor-cli", true, NEW, false),
+    ] {
+        for wipe in &wipes {
+            let wipe = written_by(manager, wipe.clone());
+            let mut stub = with_applied_cluster(created);
+            if is_recorded {
+                let first = serde_json::from_value(wipe.clone()).expect("an operation");
+                let mut lease = Lease::default();
+                assert!(repeats::record(&mut lease, [&first]));
+                stub.objects.insert("leases", vec![json!(lease)]);
+            }
+            let response = create(stub, &wipe).await;
+            response.check("");
+            let mark = &response.object["metadata"]["annotations"][COPIED];
+            assert_eq!(mark == "true", is_copy, "{is_recorded} {created} {wipe}");
+            if is_copy {
+                response.check_warning("To start it instead: kubectl annotate");
+            }
+        }
+    }
+
+    let mut generated = written_by("argocd-controller", on_machine("reset"));
+    generated["metadata"]["name"] = json!("");
+    generated["metadata"]["generateName"] = json!("reset-");
+    for object in [generated, written_by("kustomize-controller", shutdown())] {
+        let response = create(with_applied_cluster(NEW), &object).await;
+        response.check("");
+        assert!(response.object["metadata"]["annotations"][COPIED].is_null());
+    }
+
+    // The cluster may arrive between the two webhooks.
+    let mut early = stub();
+    early.objects.remove("talosclusters");
+    let response = create(early, &written_by("kubectl", on_machine("reset"))).await;
+    response.check("no TalosCluster with this name");
+    assert_eq!(response.object["metadata"]["annotations"][COPIED], "true");
+}
+
+fn with_applied_cluster(created: &str) -> Stub {
+    let mut cluster = written_by("kubectl", crate::stub::cluster("prod"));
+    cluster["metadata"]["creationTimestamp"] = json!(created);
+    let mut stub = stub();
+    stub.objects.insert("talosclusters", vec![cluster]);
+    stub
+}
+
+/// [git-repeats-nothing], and record 0095's second amendment.
+#[tokio::test]
+async fn the_applied_file_of_a_cluster_or_a_wipe_may_not_request_a_retry() {
+    const REFUSED: &str = "may not be set in an applied file";
+    const RETRY: &str = "ichor.maesh.dev/retry";
+    let retried = |object: &Value, manager: &str| {
+        let mut object = written_by(manager, object.clone());
+        object["metadata"]["annotations"][RETRY] = json!("true");
+        object["metadata"]["managedFields"][0]["fieldsV1"] =
+            json!({"f:metadata": {"f:annotations": {"f:ichor.maesh.dev/retry": {}}}});
+        object
+    };
+    let lab = crate::stub::cluster("lab");
+    for (plain, refusal) in [
+        (lab, REFUSED),
+        (on_machine("reset"), REFUSED),
+        (on_machine("reboot"), ""),
+    ] {
+        create(stub(), &retried(&plain, "kubectl"))
+            .await
+            .check(refusal);
+        let mut restored = retried(&plain, "kubectl");
+        restored["metadata"]["managedFields"][0]["fieldsV1"]["f:metadata"]["f:annotations"]
+            [format!("f:{BY}")] = json!({});
+        create(stub(), &restored)
+            .await
+            .check_warning("is set in an applied file");
+
+        let mut ignored = plain.clone();
+        ignored["metadata"]["annotations"][RETRY] = json!("false");
+        for manager in [
+            "kubectl",
+            "kubectl-client-side-apply",
+            "helm",
+            "argocd-controller",
+        ] {
+            let applied = retried(&plain, manager);
+            update(stub(), &plain, &applied).await.check(refusal);
+            update(stub(), &ignored, &applied).await.check(refusal);
+            update(stub(), &applied, &applied).await.check("");
+        }
+        // The file that an earlier release has admitted still has the annotation.
+        let mut stored = plain.clone();
+        let file = json!({"metadata": {"annotations": {RETRY: "true"}}}).to_string();
+        stored["metadata"]["annotations"][LAST_APPLIED] = json!(file);
+        for manager in ["kubectl-annotate", "ichor-cli", "curl"] {
+            update(stub(), &stored, &retried(&stored, manager))
+                .await
+                .check_warning("");
+        }
     }
 }
 

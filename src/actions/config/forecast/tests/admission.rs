@@ -58,6 +58,7 @@ fn a_valid_commit_is_admitted_or_gets_a_way_that_works() {
         ("a repeated exemption", |files| { single(files); files.patch("a", EXEMPT); }, |files| _ = files.patch("b", EXEMPT), 2, &["b is rejected", "appends to the list\n\nassumed"]),
         ("wrapped-base64", single, wrapped, 1, &["+ machine.sysctls.vm.a"]),
         ("talhelper-escape", single, |files| _ = files.patch("a", "cluster: {apiServer: {admissionControl: {$$patch: delete}}}"), 2, &["talhelper's spelling"]),
+        ("a retry in the file", single, |files| files.0[0]["metadata"]["annotations"] = json!({"ichor.maesh.dev/retry": "true"}), 2, &["may not be set in an applied file"]),
         ("talconfig", single, |files| _ = files.patch("a", "{clusterName: prod, nodes: [{hostname: cp}]}"), 2, &["is not a patch", "ichor adopt"]),
     ]);
 }
