@@ -267,13 +267,10 @@ async fn a_commented_list_of_machines_does_not_silently_select_all() -> Result<(
         "spec.target.machines",
     )?;
     let create = ["create", "--dry-run=server", "-f", "-"];
-    let created = admin.pipe(&create, &commented).await?;
-    accepted(&created)?;
-    ensure!(
-        created.err.contains("the target is empty"),
-        "{}",
-        created.err
-    );
+    refused(
+        &admin.pipe(&create, &commented).await?,
+        "spec.target: Required value: is empty",
+    )?;
 
     // The three-way merge needs the annotation that kubectl itself writes.
     let targeted = file(json!(["9f0c0000-0042-3510-8052-b4c04f4632ff"]));

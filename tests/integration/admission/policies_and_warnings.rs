@@ -246,7 +246,7 @@ pub const WARNINGS: &[(&str, &str, &str, &str)] = &[
     (
         "TalosOperation",
         "retry",
-        "the annotation retry in an applied file",
+        "the annotation retry in an applied file; for a wipe or a restore it is refused, unless the object comes from a backup or an export",
         "… is set in an applied file, so every apply runs a failed step again. Remove it from the file and use: kubectl annotate talosoperation NAME -n … …=true",
     ),
     (
@@ -258,13 +258,13 @@ pub const WARNINGS: &[(&str, &str, &str, &str)] = &[
     (
         "TalosOperation",
         "copied",
-        "the object is recreated from a backup or an export; a wipe, power-off or shutdown that Flux or Argo CD creates again gets a similar warning",
+        "the object is recreated from a backup or an export; an applied request that [may have run before](gitops.md#requests-in-files) gets a similar warning",
         COPIED,
     ),
     (
         "TalosOperation",
         "applied",
-        "a wipe, power-off or shutdown is created with kubectl apply",
+        "a power-off or shutdown is created with kubectl apply",
         "this request comes from an applied file. If its object is deleted, the next apply runs it again. Remove the file afterwards, or use kubectl create",
     ),
     (
@@ -318,7 +318,7 @@ pub const WARNINGS: &[(&str, &str, &str, &str)] = &[
     (
         "TalosCluster",
         "retry",
-        "the annotation retry in an applied file",
+        "a backup or an export with the annotation retry is applied; any other applied file with it is refused",
         "… is set in an applied file, so every apply may request another bootstrap of etcd. Remove it from the file and use: kubectl annotate taloscluster NAME -n … …=true",
     ),
     (
@@ -498,7 +498,7 @@ pub const WARNINGS: &[(&str, &str, &str, &str)] = &[
     (
         "TalosStorage",
         "blank_protection",
-        "`encryption:` without a value",
+        "`encryption:` without a value in an existing or restored volume; a new one is refused",
         BLANK,
     ),
     (

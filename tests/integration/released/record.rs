@@ -8,6 +8,7 @@ use super::{data, longhorn, names, snapshots};
 use anyhow::{Context as _, Result, ensure};
 use futures::future::try_join_all;
 use ichor::runtime::clock;
+use ichor_core::git::repeats::Harm;
 use ichor_ground::controller::free_address;
 use ichor_ground::pki::KubernetesCa;
 use ichor_ground::wait::within;
@@ -275,6 +276,11 @@ impl Run {
                 .delete(name(&object), &DeleteParams::default())
                 .await?;
             return Ok(());
+        }
+        // An applied wipe would be a copy, because the cluster is new.
+        let kind = serde_json::from_value(object["spec"]["kind"].clone()).ok();
+        if kind.and_then(Harm::of) == Some(Harm::Wipe) {
+            return plane.kubectl().create(&object).await.map(drop);
         }
         let patch = Patch::Apply(&object);
         // Admission may time out on a busy machine.

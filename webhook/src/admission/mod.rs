@@ -419,7 +419,10 @@ fn collect_facts<K: AdmissionKind>(
     };
     let created = object.filter(|_| K::IS_ACTION && old.is_none());
     let changed = object.filter(|_| !matches!(change, Change::Metadata));
-    let blank_fields = changed.map(Stored::blank_fields).unwrap_or_default();
+    let mut blank_fields = changed.map(Stored::blank_fields).unwrap_or_default();
+    if let (Some(object), None) = (object, old) {
+        blank_fields.extend(object.emptied_targets());
+    }
     let compared = old.filter(|_| !blank_fields.is_empty());
     Ok(Facts {
         caller: request.user_info.username.clone().unwrap_or_default(),

@@ -4,7 +4,7 @@ use crate::request::Origin;
 use ichor_core::common::applied::{CLIENT_SIDE_APPLY, LAST_APPLIED, is_applied};
 use ichor_core::common::requester::CONTROLLER_MANAGER;
 use ichor_core::config::target::blank;
-use ichor_core::git::tools::Tool;
+use ichor_core::git::tools::{Tool, is_ichor};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ManagedFieldsEntry, ObjectMeta};
 use kube::core::DynamicObject;
@@ -177,6 +177,24 @@ impl<'a> Stored<'a> {
         stored.retain(|path| !applied.iter().any(|it| it.starts_with(path)));
         applied.extend(stored);
         applied
+    }
+
+    /// The paths of the targets of a new object that are `{}`, if its client would not show a blank field in them.
+    ///
+    /// Server-side apply rejects such a field, client-side apply shows it in an annotation, and Ichor's programs send
+    /// none. From other clients, such as `kubectl create`, a list that is commented out leaves only its empty target.
+    pub(crate) fn emptied_targets(&self) -> Vec<String> {
+        let hides_blanks = |manager: &Manager<'_>| {
+            manager.operation == "Update" && !manager.name.as_deref().is_some_and(is_ichor)
+        };
+        let has_empty_map = self.spec.is_some_and(|spec| spec.get().contains("{}"));
+        if !has_empty_map
+            || self.annotation(LAST_APPLIED).is_some()
+            || !self.managers().iter().any(hides_blanks)
+        {
+            return Vec::new();
+        }
+        blank::empty_targets(&self.spec().unwrap_or_default())
     }
 
     /// The time of the last change. For a new object, it is the time of the request: the API server writes it before it

@@ -7,8 +7,8 @@
 use crate::request::{AdmissionKind, Facts, Snapshot};
 use crate::review::field::FieldError;
 use ichor_core::config::target::blank::{WIDENS_TARGET, widens_target};
-use ichor_crds::MachineTarget;
 use ichor_crds::text::bounded_bytes;
+use ichor_crds::{MachineTarget, TalosStorage, TalosStorageSpec};
 
 /// The fields outside a target whose absence removes a protection. Each entry has the end of the
 /// field's path, and the consequence.
@@ -42,6 +42,44 @@ pub(crate) fn target<K: AdmissionKind>(facts: &Facts<K>) -> Vec<FieldError> {
         return vec![FieldError::required("spec.target", why)];
     }
     errors
+}
+
+/// Rejects a volume whose `encryption` is blank. A stored or restored volume may keep it
+/// [old-defects-may-stay]. Volumes are compared by name, because an edit may move them in the list.
+pub(crate) fn encryption(facts: &Facts<TalosStorage>) -> Vec<FieldError> {
+    let Some(spec) = facts.spec().filter(|_| !facts.is_exported) else {
+        return Vec::new();
+    };
+    let stored = facts
+        .old()
+        .map(|old| blank_encryptions(old, &facts.old_blank_fields))
+        .unwrap_or_default();
+    let why =
+        "is empty, so the volume would not be encrypted; fill it in, or remove it if you mean that";
+    blank_encryptions(spec, &facts.blank_fields)
+        .into_iter()
+        .filter(|(name, _)| stored.iter().all(|(stored_name, _)| stored_name != name))
+        .map(|(_, path)| FieldError::required(path, why))
+        .collect()
+}
+
+/// Returns the name of each volume whose `encryption` is among `blank_fields`, and the path of that
+/// field.
+fn blank_encryptions<'a>(
+    spec: &'a TalosStorageSpec,
+    blank_fields: &[String],
+) -> Vec<(&'a str, String)> {
+    spec.volumes
+        .iter()
+        .enumerate()
+        .map(|(index, volume)| {
+            (
+                volume.name.as_str(),
+                format!("spec.volumes[{index}].encryption"),
+            )
+        })
+        .filter(|(_, path)| blank_fields.contains(path))
+        .collect()
 }
 
 /// Warns about a target that may match more machines than its author thinks.

@@ -3,7 +3,7 @@
 //! This happens in YAML when all items below a key are commented out. Kubernetes then treats the
 //! field as absent.
 
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 /// The paths of the targets in the specs of all kinds.
 pub const TARGETS: [&str; 3] = [
@@ -24,14 +24,27 @@ pub fn fields(spec: &Value) -> Vec<String> {
     let mut found = Vec::new();
     // Search the targets first. Otherwise other blank fields could fill the list up to
     // `FIELDS_MAX`, and hide a blank target.
-    for target in TARGETS {
-        let mut keys = target.split('.').skip(1);
-        if let Some(value) = keys.try_fold(spec, |value, key| value.get(key)) {
-            collect(value, &mut target.to_owned(), &mut found);
-        }
+    for (path, target) in targets(spec) {
+        collect(target, &mut path.to_owned(), &mut found);
     }
     collect(spec, &mut "spec".to_owned(), &mut found);
     found
+}
+
+/// Returns the paths of the targets that are an empty map.
+pub fn empty_targets(spec: &Value) -> Vec<String> {
+    targets(spec)
+        .filter(|(_, target)| target.as_object().is_some_and(Map::is_empty))
+        .map(|(path, _)| path.to_owned())
+        .collect()
+}
+
+/// Returns the path and the value of each target that a spec has.
+fn targets(spec: &Value) -> impl Iterator<Item = (&'static str, &Value)> {
+    TARGETS.into_iter().filter_map(move |path| {
+        let mut keys = path.split('.').skip(1);
+        Some((path, keys.try_fold(spec, |value, key| value.get(key))?))
+    })
 }
 
 /// Adds the paths of the blank fields in `value` to `found`. `path` is the path of `value`.

@@ -218,8 +218,8 @@ spec:
   validations:
   - expression: "false"
     message: >-
-      this request comes from an applied file. Remove that file, too: the next apply creates the request again, and unless Flux or
-      Argo CD applies it, Ichor carries it out again
+      this request comes from an applied file. Remove that file, too: the next apply creates the request again. A wipe or a restore is
+      then an inactive copy, but a shutdown or a power-off runs again unless Flux or Argo CD applies it
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

@@ -35,6 +35,7 @@ pub use single::check_object;
 use anyhow::{Result, ensure};
 use ichor_core::common::schema::{Mistake, Schemas};
 use ichor_core::common::warning::{Warning, WarningKind};
+use ichor_core::git::repeats::retry;
 use ichor_core::setup::discovery::DISCOVER_NOW;
 use ichor_crds::{ABANDON, ADOPTED, BACKUP_NOW, GROUP, RETRY, VERSION};
 use ichor_webhook::{DryRun, Settings};
@@ -238,7 +239,12 @@ fn check_schema_and_git_fields(
     for mistake in &mistakes {
         report.add_for_field(Severity::Error, object, &mistake.path, &mistake.text);
     }
-    for (path, text) in fields_unfit_for_git(object.value()) {
+    let mut unfit = fields_unfit_for_git(object.value());
+    if let Some(refusal) = retry::refusal_of_file(object.value(), namespace) {
+        unfit.retain(|(path, _)| *path != refusal.path);
+        report.add_for_field(Severity::Error, object, &refusal.path, &refusal.text);
+    }
+    for (path, text) in unfit {
         report.add_for_field(Severity::Warning, object, &path, text);
     }
     if let Some(metadata) = object.document.value["metadata"].as_object_mut() {
@@ -254,7 +260,7 @@ fn fields_unfit_for_git(object: &Value) -> Vec<(String, &'static str)> {
     let metadata = &object["metadata"];
     let mut found = Vec::new();
     if REQUEST_KINDS.iter().any(|kind| object["kind"] == *kind) {
-        let text = "keep this request out of Git: once it is deleted, the next apply would carry it out again";
+        let text = "keep this request out of Git: once it is deleted, the next apply would create it again";
         found.push(("kind".to_owned(), text));
     }
     if metadata.get("resourceVersion").is_some() {

@@ -91,6 +91,7 @@ async fn each_mistake_is_reported_at_its_line() {
         ("v1.13.5", "{{ .Values.talos }}", &[("cluster:6 Error", "render the file first")]),
         ("  bootstrap: true", "{{- if .Values.new }}\n  bootstrap: true\n{{- end }}", &[("cluster:1", "render the file first")]),
         ("  patch", "  target:\n    machines:\n  patch", &[("patch:9 Error", "has no value")]),
+        ("metadata: {name: prod}", "metadata: {name: prod, annotations: {ichor.maesh.dev/retry: 'true'}}", &[("cluster:3 Error", "may not be set in an applied file")]),
         ("  role", "<<<<<<< HEAD\n  role", &[("machine:9 Error", "conflict marker")]),
         ("servers: [time.example.com]", "{servers:hunter2}", &[("patch:11 Error", "line 11: a key in braces has no value")]),
         ("---", "--- !!map", &[("patch:2 Error", "only a comment after ---")]),

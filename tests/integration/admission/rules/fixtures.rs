@@ -140,7 +140,6 @@ pub async fn set_up(admin: &Kubectl) -> Result<()> {
             &example("TalosEtcdBackup")["spec"],
         ),
         object("TalosOperation", "reboot-1", &reboot),
-        object("TalosOperation", "restore-1", &restore),
         copied,
         object(
             "TalosConfigPatch",
@@ -160,6 +159,9 @@ pub async fn set_up(admin: &Kubectl) -> Result<()> {
             .await
             .with_context(|| object.to_string())?;
     }
+    // An applied restore would be a copy, because the cluster is new.
+    let restore = object("TalosOperation", "restore-1", &restore);
+    admin.create(&restore).await?;
     add_cluster(admin, "zero").await?;
     let seen =
         json!({"appliedHash": "abc", "talosVersion": "v1.13.5", "kubernetesVersion": "v1.35.4"});

@@ -40,8 +40,14 @@ impl AdmissionKind for TalosStorage {
     const PATHS: Paths = paths!("talosstorages");
     type Findings = Findings;
 
-    const FIELDS: &'static [FieldRule<Self>] =
-        &[references, target, blank::target, selectors, sizes];
+    const FIELDS: &'static [FieldRule<Self>] = &[
+        references,
+        target,
+        blank::target,
+        blank::encryption,
+        selectors,
+        sizes,
+    ];
     const RULES: &'static [Rule<Self>] = &[render::volumes];
     const WARNINGS: &'static [WarningRule<Self>] = warnings![
         existing_cluster,

@@ -130,14 +130,95 @@ async fn a_blank_protection_causes_a_warning() {
         file.pointer_mut(parent).expect("a parent")[field] = Value::Null;
         applied(&file)
     };
-    let storage = targeting(&json!({"role": "worker"}))[1].0.clone();
     #[rustfmt::skip]
     let cases = [
         (blank(cluster("lab"), "/spec", "maintenanceWindows"), "spec.maintenanceWindows is empty, so rollouts may"),
         (blank(cluster("lab"), "/spec", "healthChecks"), "spec.healthChecks is empty"),
-        (blank(storage, "/spec/volumes/0", "encryption"), "spec.volumes[0].encryption is empty, so the volume is not encrypted"),
     ];
     for (object, want) in cases {
         create(Stub::default(), &object).await.check_warning(want);
+    }
+}
+
+/// `object` as this field manager creates it. With `is_restored`, it comes from a backup.
+fn created_by(manager: &str, operation: &str, is_restored: bool, object: &Value) -> Value {
+    let mut entry = json!({"manager": manager, "operation": operation});
+    if is_restored {
+        entry["fieldsV1"] =
+            json!({"f:metadata": {"f:annotations": {"f:ichor.maesh.dev/requested-by": {}}}});
+    }
+    with(
+        object.clone(),
+        &[("/metadata/managedFields", json!([entry]))],
+    )
+}
+
+#[tokio::test]
+async fn an_empty_target_is_refused_if_it_may_be_the_rest_of_a_blank_field() {
+    for (file, path) in targeting(&json!({})) {
+        let refused = format!("{path}: Required value: is empty");
+        let client_side = applied(&file);
+        for (object, want) in [
+            (
+                created_by("kubectl-create", "Update", false, &file),
+                refused.as_str(),
+            ),
+            (created_by("helm", "Update", false, &file), &refused),
+            (created_by("kubectl-create", "Update", true, &file), ""),
+            (created_by("ichor-cli", "Update", false, &file), ""),
+            (created_by("kubectl", "Apply", false, &file), ""),
+            (
+                created_by("kubectl-client-side-apply", "Update", false, &client_side),
+                "",
+            ),
+        ] {
+            create(Stub::default(), &object).await.check(want);
+        }
+    }
+    let stored = created_by(
+        "kubectl-create",
+        "Update",
+        false,
+        &targeting(&json!({}))[0].0,
+    );
+    let edited = with(
+        stored.clone(),
+        &[("/spec/patch", json!("machine: {env: {A: c}}"))],
+    );
+    update(Stub::default(), &stored, &edited).await.check("");
+}
+
+#[tokio::test]
+async fn a_blank_encryption_is_refused_unless_the_volume_is_stored_with_it() {
+    let storage = |volumes: &[(&str, Option<Value>)]| {
+        let mut file = targeting(&json!({"role": "worker"}))[1].0.clone();
+        let template = file["spec"]["volumes"][0].take();
+        let volumes = volumes.iter().map(|(name, encryption)| {
+            let mut volume = template.clone();
+            volume["name"] = json!(name);
+            if let Some(encryption) = encryption {
+                volume["encryption"] = encryption.clone();
+            }
+            volume
+        });
+        file["spec"]["volumes"] = volumes.collect();
+        applied(&file)
+    };
+    let refused = "spec.volumes[0].encryption: Required value: is empty";
+    let blank = storage(&[("db", Some(Value::Null))]);
+    create(Stub::default(), &blank).await.check(refused);
+    let restored = created_by("kubectl-create", "Update", true, &blank);
+    let response = create(Stub::default(), &restored).await;
+    response.check_warning("spec.volumes[0].encryption is empty, so the volume is not encrypted");
+
+    let encrypted = storage(&[("db", Some(json!({"key": "tpm"})))]);
+    let moved = storage(&[("logs", None), ("db", Some(Value::Null))]);
+    let other = storage(&[("logs", Some(Value::Null)), ("db", Some(Value::Null))]);
+    for (old, new, want) in [
+        (&encrypted, &blank, refused),
+        (&blank, &moved, ""),
+        (&blank, &other, refused),
+    ] {
+        update(Stub::default(), old, new).await.check(want);
     }
 }
