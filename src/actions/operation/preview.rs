@@ -2,14 +2,16 @@
 //! checks, but reads with the user's permissions.
 
 use super::{planned, readings};
+use crate::actions::credentials::bundle;
 use crate::actions::text::rows::visible;
 use crate::runtime::clock;
 use ichor_core::MachineExt as _;
 use ichor_core::cluster::manifests::restart_warnings;
 use ichor_core::cluster::skew::{Running, preview_warning};
+use ichor_core::cluster::volumes::UNKNOWN;
 use ichor_core::common::text::listed;
 use ichor_core::config::breaking::release_notes;
-use ichor_core::operations::preflight::{self, ConsentEntries, Facts, Hold};
+use ichor_core::operations::preflight::{self, ConsentEntries, Facts, Finding, Hold};
 use ichor_core::operations::steps::Step;
 use ichor_core::operations::steps::removed::unchecked_warning;
 use ichor_core::operations::{Batch, Kind, Procedure, Request};
@@ -40,7 +42,9 @@ pub struct Preview {
     /// The Kubernetes version that each machine runs, by display name.
     pub kubernetes: BTreeMap<String, String>,
     /// The entries of `spec.accept` and `spec.confirmDataLoss` that confirm the warnings.
-    consent: ConsentEntries,
+    pub consent: ConsentEntries,
+    /// The part of `consent` that a script has to name.
+    pub consent_of_script: ConsentEntries,
 }
 
 /// One machine in an upgrade of Talos.
@@ -71,9 +75,7 @@ impl Preview {
     /// Confirms the findings of this preview in the operation's spec. A user who agrees to the
     /// preview confirms only the findings that it has shown.
     pub fn confirm_in(&self, spec: &mut TalosOperationSpec) {
-        spec.accept.clone_from(&self.consent.accept);
-        spec.confirm_data_loss
-            .clone_from(&self.consent.confirm_data_loss);
+        self.consent.add_to(spec);
     }
 
     /// Describes the images, the power cycles and the objects. Hidden characters are escaped.
@@ -167,6 +169,7 @@ pub async fn preview(
         .warnings
         .extend(texts.iter().map(|text| visible(text)));
     preview.consent = preflight::consent(&findings);
+    preview.consent_of_script = consent_of_script(client, &facts, &findings).await;
     let mut needing_consent = findings;
     needing_consent.retain(|finding| {
         matches!(
@@ -199,6 +202,23 @@ pub async fn preview(
     };
     preview.batches = plan.batches.into_iter().map(names_and_steps).collect();
     Ok(preview)
+}
+
+/// Returns the entries that a script of this user has to name.
+async fn consent_of_script(
+    client: &Client,
+    facts: &Facts<'_>,
+    findings: &[Finding],
+) -> ConsentEntries {
+    let mut entries = preflight::consent_of_script(facts, findings);
+    // A user who may not read the bundle can never list the PVCs, which says nothing about the
+    // cluster. The controller lists them, and holds the wipe if it has to.
+    if entries.confirm_data_loss == [UNKNOWN]
+        && matches!(bundle(client, facts.cluster).await, Ok(None))
+    {
+        entries.confirm_data_loss.clear();
+    }
+    entries
 }
 
 /// Adds what each machine gets in an upgrade of Talos.

@@ -25,6 +25,18 @@ pub fn machine_words(machine: &TalosMachine) -> String {
     }
 }
 
+/// Quotes a value from an object or a machine, so that a shell reads it as one literal word.
+pub fn shell_quoted(text: &str) -> String {
+    let is_plain = |letter: char| letter.is_ascii_alphanumeric() || ".:/-_".contains(letter);
+    if !text.is_empty() && text.chars().all(is_plain) {
+        return text.to_owned();
+    }
+    format!(
+        "'{}'",
+        text.replace(char::is_control, "").replace('\'', r"'\''")
+    )
+}
+
 /// Says who has created an object, if that is known.
 pub fn requester(metadata: &ObjectMeta) -> Option<String> {
     let words = Requester::of(metadata)?.in_words();

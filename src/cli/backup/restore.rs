@@ -21,7 +21,7 @@ use crate::runtime::{file, names};
 use anyhow::{Result, ensure};
 use ichor_core::MachineExt as _;
 use ichor_core::backup::KEYS_UNCHECKED;
-use ichor_crds::{AGE_IDENTITY_KEY, NodeAddress, TalosMachine};
+use ichor_crds::{AGE_IDENTITY_KEY, NodeAddress, TalosMachine, TalosOperationSpec};
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt as _;
 use std::path::PathBuf;
@@ -125,11 +125,11 @@ async fn restore_by_operation(args: &RestoreArgs) -> Result<Outcome> {
     {
         return Ok(outcome);
     }
-    // The copy also needs the data loss that the user has just confirmed.
-    operation_with_secret
-        .spec
-        .confirm_data_loss
-        .clone_from(&plan.operation.spec.confirm_data_loss);
+    // The copy also needs what the user has just confirmed.
+    operation_with_secret.spec = TalosOperationSpec {
+        etcd_restore: operation_with_secret.spec.etcd_restore,
+        ..plan.operation.spec.clone()
+    };
     let Some(identity) = identity else {
         let created = operation::create(&client, &plan.operation, &mut screen).await?;
         return operation::go_on(&client, created, &args.start.watch, screen).await;

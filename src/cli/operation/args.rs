@@ -1,5 +1,6 @@
 //! The flags of commands that start, change or follow an operation.
 
+use super::consent::ConsentArgs;
 use crate::cli::connect::KubeArgs;
 use crate::cli::output::OutputFormat;
 use crate::runtime::{duration, names};
@@ -11,7 +12,7 @@ Exit codes:
   0  done; with --watch: the operation is completed
   1  failed or refused
   2  wrong usage
-  3  you have to act: you did not type the name to confirm, or the operation is paused
+  3  you have to act: you did not confirm the plan or a failed check, or the operation is paused
   4  --timeout passed, but the operation continues
 130  you pressed Ctrl-C, but the operation continues";
 
@@ -82,6 +83,8 @@ pub struct StartArgs {
     /// Only print the plan. With -o, also print the operation.
     #[arg(long, conflicts_with = "watch")]
     pub dry_run: bool,
+    #[command(flatten)]
+    pub(super) consent: ConsentArgs,
     /// Flags to follow the operation.
     #[command(flatten)]
     pub watch: WatchArgs,

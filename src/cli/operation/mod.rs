@@ -2,6 +2,7 @@
 
 mod args;
 mod change;
+mod consent;
 mod follow;
 mod rollout;
 mod start;

@@ -1,6 +1,7 @@
-//! Starts an operation after a person has seen what will happen.
+//! Starts an operation after a person has seen what will happen, or a script has named the failed checks that it accepts.
 
 use super::args::StartArgs;
+use super::consent::with_flags;
 use super::follow::go_on;
 use crate::actions::api::object;
 use crate::actions::operation::{MachineUpgrade, Preview, preview, refusal};
@@ -13,6 +14,7 @@ use crate::cli::outcome::Outcome;
 use crate::cli::output::{self, resource_name};
 use crate::cli::screen::{Label, Line, Screen};
 use ichor_core::operations::Request;
+use ichor_core::operations::preflight::ConsentEntries;
 use ichor_core::operations::steps::Step;
 use ichor_crds::TalosOperation;
 use kube::{Client, ResourceExt as _};
@@ -29,7 +31,7 @@ pub async fn start(client: &Client, plan: &Plan, start: &StartArgs) -> anyhow::R
 }
 
 /// Shows what will happen, and asks the questions. Returns the outcome of the command unless the operation is to be created. It then
-/// confirms the findings that were shown.
+/// confirms the findings that the flags name, and those that a person has seen [scripts-name-findings].
 pub async fn confirm(
     client: &Client,
     plan: &mut Plan,
@@ -37,6 +39,9 @@ pub async fn confirm(
     screen: &mut Screen,
 ) -> anyhow::Result<Option<Outcome>> {
     let args = &start.watch;
+    // An entry that the plan does not need is kept. The controller makes checks that this user may not make, and repeats them later.
+    let named = start.consent.entries();
+    named.add_to(&mut plan.operation.spec);
     let spec = plan.operation.spec.clone();
     let request = Request::of(&spec);
     let is_rollout = request.kind().is_rollout();
@@ -49,9 +54,12 @@ pub async fn confirm(
     // Nobody should type a name for an operation that admission refuses.
     object::create(client, &plan.operation, true).await?;
     let mut lines = about(plan);
+    let mut found = ConsentEntries::default();
+    let mut missing = ConsentEntries::default();
     if !request.is_shutdown() {
         let preview = Box::pin(preview(client, &plan.operation, true)).await?;
-        preview.confirm_in(&mut plan.operation.spec);
+        found.clone_from(&preview.consent);
+        missing = preview.consent_of_script.missing_in(&named);
         if is_rollout && preview.batches.is_empty() {
             let what = if request.kind().version.is_some() {
                 "an upgrade"
@@ -71,15 +79,30 @@ pub async fn confirm(
             lines.extend(described(&preview));
         }
     }
+    let text = "this plan does not need these flags, but they apply if a later check fails:";
+    lines.extend(with_flags(Label::Note, text, &named.unused_by(&found)));
     screen.print(&lines)?;
     if start.dry_run {
+        let text = "with --yes or a piped answer, this plan starts only if you add:";
+        screen.print(&with_flags(Label::Note, text, &missing))?;
         args.end
             .output
             .map(|format| output::print(&plan.operation, format))
             .transpose()?;
         return Ok(Some(Outcome::Done));
     }
-    ask(plan, &mut Answers::new(), screen).await
+    let mut answers = Answers::new();
+    let is_read_by_person = answers.on_terminal() && !plan.questions.is_empty();
+    if !is_read_by_person && !missing.is_empty() {
+        let text = "nothing was changed, because --yes and a piped answer accept no failed check. Remove the cause, or to go on anyway, add:";
+        screen.print_last(&with_flags(Label::Waiting, text, &missing));
+        return Ok(Some(Outcome::Waiting));
+    }
+    // A restore must not wait for its PVCs, because its cluster may be down until it runs.
+    if is_read_by_person || request.restore().is_some() {
+        found.add_to(&mut plan.operation.spec);
+    }
+    ask(plan, &mut answers, screen).await
 }
 
 /// Asks the questions of a plan. Without the right answers, returns the outcome of the command.

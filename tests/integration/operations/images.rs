@@ -67,11 +67,22 @@ impl Adopted {
     }
 
     async fn ichor(&self, line: &str) -> Result<CommandOutput> {
+        self.run(&line.split(' ').collect::<Vec<_>>()).await
+    }
+
+    /// Runs a command that accepts the change of the boards' overlay to `overlay`.
+    async fn with_overlay(&self, overlay: &str, line: &str) -> Result<CommandOutput> {
+        let flag = format!("--accept=overlay=rpi_generic to {overlay}");
+        let words: Vec<_> = line.split(' ').chain([flag.as_str()]).collect();
+        self.run(&words).await
+    }
+
+    async fn run(&self, words: &[&str]) -> Result<CommandOutput> {
         let (kubectl, answer) = (
             ground().await?.plane.kubectl(),
             format!("{}\n", self.cluster.name),
         );
-        run(&kubectl, &line.split(' ').collect::<Vec<_>>(), &answer).await
+        run(&kubectl, words, &answer).await
     }
 
     async fn set(&self, kind: &str, name: &str, spec: Value) -> Result<()> {
@@ -84,10 +95,10 @@ impl Adopted {
     }
 
     /// Starts an upgrade with these arguments, checks that it pauses with this text, and deletes it.
-    async fn fails(&self, arguments: &str, text: &str) -> Result<()> {
+    async fn fails(&self, arguments: &str, overlay: &str, text: &str) -> Result<()> {
         let name = &self.cluster.name;
         let line = format!("upgrade talos {arguments} --cluster {name} --watch -o name");
-        let failed = self.ichor(&line).await?;
+        let failed = self.with_overlay(overlay, &line).await?;
         check_output(&failed, 3, &[text])?;
         let name = failed.out.trim().rsplit('/').next().unwrap_or_default();
         self.operations
@@ -280,7 +291,11 @@ async fn adopted_machines_keep_their_schematic_until_the_spec_has_another() -> R
     check_output(&adopted.ichor(plan).await?, 0, &["has no Talos v1.13.77"])?;
     let unknown = format!("{host}/metal-installer-secureboot/{}", "0".repeat(64));
     adopted
-        .fails(&format!("v1.13.10 --image {unknown}"), "could not pull")
+        .fails(
+            &format!("v1.13.10 --image {unknown}"),
+            "unknown",
+            "could not pull",
+        )
         .await?;
 
     let schematic = |names: &str| json!({"schematic": format!("customization: {{systemExtensions: {{officialExtensions: [{names}]}}}}")});
@@ -295,14 +310,20 @@ async fn adopted_machines_keep_their_schematic_until_the_spec_has_another() -> R
     };
     own(schematic("siderolabs/zfs")).await?;
     adopted
-        .fails("v1.14.3", "has no siderolabs/zfs for Talos v1.14.3")
+        .fails("v1.14.3", "none", "has no siderolabs/zfs for Talos v1.14.3")
         .await?;
     ensure_eq!(adopted.cluster.fleet.nodes()[0].installs().len(), 1);
     own(json!({"schematic": null})).await?;
 
     set(schematic("siderolabs/iscsi")).await?;
     let line = "upgrade talos v1.13.10 --cluster boards --machine boards-worker --power-cycle --watch -o name";
-    let failed = adopted.ichor(line).await?;
+    let flag = "--accept overlay='rpi_generic to none'";
+    check_output(
+        &adopted.ichor(line).await?,
+        3,
+        &["nothing was changed", flag],
+    )?;
+    let failed = adopted.with_overlay("none", line).await?;
     check_output(
         &failed,
         3,

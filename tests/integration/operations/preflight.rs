@@ -3,15 +3,18 @@
 use super::storage::Storage;
 use super::{Target, failure, ground};
 use crate::cli::terminal::{check_output, run};
+use crate::common;
 use anyhow::{Result, ensure};
+use ichor_crds::OperationKind;
 use ichor_crds::conditions::operation::{DATA_LOSS_UNCONFIRMED, FINDING_UNCONFIRMED};
 use ichor_ground::kubectl::CommandOutput;
 use ichor_ground::pki::KubernetesCa;
-use ichor_ground::{ClusterSetup, ControlPlane, Kubectl, ensure_eq, eventually};
+use ichor_ground::{ClusterSetup, ControlPlane, Kubectl, ensure_eq, eventually, terminal};
 use ichor_simulator::{Action, Fault};
 use kube::ResourceExt;
 use kube::api::ListParams;
 use serde_json::{Value, json};
+use tokio::process::Command;
 
 async fn start(name: &str, workers: u8) -> Result<(Target, ControlPlane)> {
     ground().await?;
@@ -116,12 +119,7 @@ async fn work_from_kubectl_waits_until_a_finding_is_gone_or_confirmed() -> Resul
     ensure_eq!(target.reboots(), [0, 1, 1]);
 
     run_pod(&kubectl, "db", "held-worker-1", Some("photos")).await?;
-    let plan = ichor(&target, "node reboot held-worker-1 --dry-run -o yaml").await?;
-    check_output(
-        &plan,
-        0,
-        &["default/db allows no eviction", "setting: closedBudget"],
-    )?;
+    a_dry_run_accepts_only_what_its_flags_name(&target).await?;
     target.request("held-budget", reboot).await?;
     target
         .waits("held-budget", FINDING_UNCONFIRMED, "default/db")
@@ -156,7 +154,55 @@ async fn work_from_kubectl_waits_until_a_finding_is_gone_or_confirmed() -> Resul
         )
         .await?;
     ensure_eq!(target.cluster.resets(), 0);
+    let cancelled = ichor(&target, "operation cancel held-reset --yes").await?;
+    check_output(&cancelled, 0, &[])?;
+    only_a_terminal_or_a_flag_confirms_a_loss(&target).await
+}
+
+/// [scripts-name-findings]
+async fn a_dry_run_accepts_only_what_its_flags_name(target: &Target) -> Result<()> {
+    let line = "node reboot held-worker-1 --dry-run -o yaml";
+    let flag = "--accept closedBudget=default/db";
+    let plan = ichor(target, line).await?;
+    check_output(&plan, 0, &["default/db allows no eviction", flag])?;
+    ensure!(!plan.out.contains("closedBudget"), "{plan:?}");
+    let plan = ichor(target, &format!("{line} {flag}")).await?;
+    check_output(&plan, 0, &["setting: closedBudget"])?;
+    ensure!(!plan.err.contains("--accept"), "{plan:?}");
     Ok(())
+}
+
+/// [scripts-name-findings]
+async fn only_a_terminal_or_a_flag_confirms_a_loss(target: &Target) -> Result<()> {
+    // The pause keeps each operation from wiping the machine.
+    target.set(json!({"paused": true})).await?;
+    let (user, host) = (target.cluster.kubectl(), "held-worker-1");
+    let reset = ["machine", "reset", host];
+    let flag = ["--confirm-data-loss", "default/photos"];
+    let stopped = run(user, &reset, host).await?;
+    check_output(&stopped, 3, &["nothing was changed", &flag.join(" ")])?;
+
+    let cancel_confirmed_reset = async || {
+        let own = ListParams::default().fields("spec.clusterRef.name=held");
+        let mut resets = target.operations.list(&own).await?.items;
+        resets.retain(|operation| {
+            operation.spec.kind == OperationKind::Reset
+                && operation.metadata.deletion_timestamp.is_none()
+        });
+        ensure_eq!(resets.len(), 1);
+        ensure_eq!(resets[0].spec.confirm_data_loss, ["default/photos"]);
+        let cancel = format!("operation cancel {} --yes", resets[0].name_any());
+        check_output(&ichor(target, &cancel).await?, 0, &[])
+    };
+    let named = run(user, &[&reset[..], &flag].concat(), host).await?;
+    check_output(&named, 0, &["created"])?;
+    cancel_confirmed_reset().await?;
+
+    let mut command = Command::new(common::ichor());
+    command.args(reset);
+    let typed = terminal::run(user, command, Some(host)).await?;
+    check_output(&typed, 0, &["created"])?;
+    cancel_confirmed_reset().await
 }
 
 #[tokio::test]
@@ -177,7 +223,7 @@ async fn the_only_node_upgrades_by_policy_and_stays_schedulable_after_a_failed_d
         run_pod(&kubectl, "app", "alone-worker-1", Some("data")),
         run_pod(&kubectl, "provisioner", "alone-worker-1", None),
     )?;
-    let policy = json!({"upgradePolicy": "automatic", "talosVersion": "v1.14.3", "waitForStorage": true, "drain": {"timeout": "10s"}});
+    let policy = json!({"upgradePolicy": "automatic", "talosVersion": "v1.14.3", "drain": {"timeout": "10s"}});
     target.set(policy).await?;
     eventually("the upgrade", async || {
         let is_done = worker.talos_version() == "v1.14.3" && !target.is_cordoned(&worker).await?;

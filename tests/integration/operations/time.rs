@@ -65,6 +65,40 @@ async fn an_automatic_upgrade_waits_until_the_time_server_returns() -> Result<()
     Ok(())
 }
 
+/// Returns the name of the reboot [scripts-name-findings].
+async fn a_script_reboots_with_the_printed_flag(
+    target: &Target,
+    node: &NodeHandle,
+) -> Result<String> {
+    let host = node.hostname();
+    let reboot = async |flags: &str, answer: &str| {
+        let line = format!("machine reboot {host} --no-drain -o name {flags}");
+        let words: Vec<_> = line.split_whitespace().collect();
+        run(target.cluster.kubectl(), &words, answer).await
+    };
+    let flag = format!("--accept failingController={host}");
+    let other = "--accept failingController=another";
+    for (flags, answer) in [("--yes", ""), (other, host.as_str())] {
+        let stopped = reboot(flags, answer).await?;
+        check_output(&stopped, 3, &[NO_TIME, "nothing was changed"])?;
+        ensure_eq!(
+            stopped.err.lines().last().map(str::trim),
+            Some(flag.as_str())
+        );
+    }
+    let own = ListParams::default().fields("spec.clusterRef.name=unsynced");
+    ensure_eq!(target.operations.list(&own).await?.items.len(), 0);
+
+    let started = reboot(&format!("--yes {flag} {other}"), "").await?;
+    check_output(
+        &started,
+        0,
+        &[&format!("a later check fails: {other} request")],
+    )?;
+    let name = started.out.trim().rsplit('/').next().context("a name")?;
+    Ok(name.to_owned())
+}
+
 #[tokio::test]
 async fn a_plan_warns_of_dead_time_servers_only_if_a_reboot_would_make_the_machine_hang()
 -> Result<()> {
@@ -101,13 +135,10 @@ async fn a_plan_warns_of_dead_time_servers_only_if_a_reboot_would_make_the_machi
     ensure!(plan.contains("whether the time servers"), "{plan}");
     node.clear_faults();
 
-    let node_spec = json!({"name": node.hostname(), "noDrain": true});
-    let accept = json!([{"setting": "failingController", "value": node.hostname()}]);
-    let reboot = json!({"kind": "reboot", "node": node_spec, "accept": accept});
-    target.request("unsynced", reboot).await?;
+    let reboot = a_script_reboots_with_the_printed_flag(&target, &node).await?;
     await_hanging_boot(&node).await?;
     node.set_servers(true, true);
-    target.completed("unsynced").await?;
+    target.completed(&reboot).await?;
 
     node.set_servers(true, false);
     node.power_off();

@@ -5,6 +5,7 @@
 //! The controller runs the same checks for each batch, and [`hold`] stops the batch until a person
 //! has accepted the findings that require it.
 
+mod agreement;
 mod before_call;
 mod boot;
 mod components;
@@ -21,6 +22,9 @@ mod staged;
 #[cfg(test)]
 mod tests;
 
+pub use agreement::{
+    ConsentEntries, check_accepted_setting, check_confirmed_claim, consent, consent_of_script,
+};
 pub use before_call::{is_about_to_boot_change, wait_before_reboot};
 pub use boot::{boot_consent, needs_time_servers};
 pub use components::Components;
@@ -144,37 +148,6 @@ pub fn texts(findings: &[Finding]) -> Vec<String> {
         .iter()
         .map(|(why, questions)| format!("not checked ({why}): {}", questions.join("; ")));
     not_checked.chain(texts).collect()
-}
-
-/// The entries in the spec of an operation with which a person agrees to findings.
-#[derive(Debug, Default)]
-pub struct ConsentEntries {
-    /// The entries of `spec.accept`.
-    pub accept: Vec<Acceptance>,
-    /// The entries of `spec.confirmDataLoss`.
-    pub confirm_data_loss: Vec<String>,
-}
-
-/// Returns the entries with which a person agrees to these findings.
-pub fn consent(findings: &[Finding]) -> ConsentEntries {
-    let mut accepted = Vec::new();
-    let mut claims = Vec::new();
-    for finding in findings {
-        match &finding.hold {
-            Hold::Warning | Hold::Refused | Hold::UntilRead | Hold::UntilChanged => {}
-            Hold::UntilAccepted(entries) => accepted.extend_from_slice(entries),
-            Hold::UntilConfirmed(entries) => claims.extend_from_slice(entries),
-        }
-    }
-    accepted.sort_unstable();
-    accepted.dedup();
-    accepted.truncate(held::FINDINGS_MAX);
-    claims.sort_unstable();
-    claims.dedup();
-    ConsentEntries {
-        accept: accepted,
-        confirm_data_loss: claims,
-    }
 }
 
 impl Finding {

@@ -392,6 +392,37 @@ fn each_check_names_its_objects_and_what_confirms_it() {
     }
 }
 
+/// [scripts-name-findings]
+#[test]
+fn a_script_names_its_findings_except_the_pvcs_of_a_dead_machine_or_a_restore() {
+    let of_script = |case: &Case| {
+        let found = case.in_the_plan();
+        let needed = case.check(&case.plan(), |facts| consent_of_script(facts, &found));
+        (needed, consent(&found))
+    };
+    for (row, (case, ..)) in cases().into_iter().enumerate() {
+        let (needed, all) = of_script(&case);
+        assert_eq!(needed, all, "row {row}");
+    }
+
+    let mut dead = Case::new(on_a("remove"));
+    let node = dead.facts.operation.spec.node.as_mut().expect("a node");
+    node.unreachable = Some(true);
+    let block = json!({"backupRef": {"name": "nightly"}, "snapshot": "s1", "confirm": "prod"});
+    let mut restore = Case::new(json!({"kind": "etcdRestore", "etcdRestore": block}));
+    restore.facts.machines[0].spec.role = Some(ichor_crds::MachineRole::ControlPlane);
+    restore.cluster().kubernetes_access = ichor_crds::AccessMode::Bundle;
+    for mut case in [dead, restore] {
+        case.readings.impact = Ok(Impact {
+            lost: names("shop/db"),
+            ..Impact::default()
+        });
+        let (needed, all) = of_script(&case);
+        assert_eq!(all.confirm_data_loss, ["shop/db"]);
+        assert!(needed.is_empty(), "{needed:?}");
+    }
+}
+
 #[test]
 fn the_plan_and_the_controller_find_the_same() {
     for (row, (mut case, ..)) in cases().into_iter().enumerate() {

@@ -1,5 +1,6 @@
 //! Writes the README of an export, which shows how to manage each machine with talosctl.
 
+use crate::actions::text::shell_quoted;
 use ichor_core::MachineExt as _;
 use ichor_core::config::configuration::Objects;
 use ichor_core::config::image::Upgrade;
@@ -121,16 +122,4 @@ fn gen_config_command(name: &str, objects: &Objects, recipe: &Recipe<'_>) -> Str
     }
     lines.push(format!("--output-types {role} --output generated/{name}.yaml --with-docs=false --with-examples=false"));
     lines.join(" \\\n  ") + "\n"
-}
-
-/// Quotes a value from an object or a machine, so that a shell reads it as one literal word.
-fn shell_quoted(text: &str) -> String {
-    let is_plain = |letter: char| letter.is_ascii_alphanumeric() || ".:/-_".contains(letter);
-    if !text.is_empty() && text.chars().all(is_plain) {
-        return text.to_owned();
-    }
-    format!(
-        "'{}'",
-        text.replace(char::is_control, "").replace('\'', r"'\''")
-    )
 }

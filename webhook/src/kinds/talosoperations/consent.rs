@@ -2,9 +2,8 @@
 
 use super::Facts;
 use crate::review::field::FieldError;
-use ichor_core::cluster::volumes::{ALL, UNKNOWN};
 use ichor_core::operations::Request;
-use ichor_crds::Acceptance;
+use ichor_core::operations::preflight::{check_accepted_setting, check_confirmed_claim};
 
 /// Requires the name of the machine in `confirm`, as typed or resolved. A restore and `force` require the name of the
 /// cluster.
@@ -71,27 +70,22 @@ pub(super) fn confirmation(facts: &Facts) -> Vec<FieldError> {
 
 /// Refuses an entry of `spec.confirmDataLoss` that can match no claim.
 pub(super) fn claim_names(facts: &Facts) -> Vec<FieldError> {
-    let is_name = |it: &str| !it.is_empty() && !it.contains(['/', '*', ',', ' ']);
-    let is_valid = |entry: &str| match entry.split_once('/') {
-        Some((namespace, name)) => is_name(namespace) && is_name(name),
-        None => [ALL, UNKNOWN].contains(&entry),
-    };
     let mut entries = facts
         .spec()
         .into_iter()
         .flat_map(|it| &it.confirm_data_loss);
-    let why = "each entry must be one NAMESPACE/NAME, \"*\" for all PVCs, or \"unknown\" for PVCs that cannot be listed";
-    let wrong = entries.find(|it| !is_valid(it));
-    Vec::from_iter(wrong.map(|it| FieldError::invalid("spec.confirmDataLoss", it, why)))
+    Vec::from_iter(entries.find_map(|entry| {
+        let why = check_confirmed_claim(entry).err()?;
+        Some(FieldError::invalid("spec.confirmDataLoss", entry, why))
+    }))
 }
 
 /// Refuses an entry of `spec.accept` that can match no finding.
 pub(super) fn accepted_settings(facts: &Facts) -> Vec<FieldError> {
     let mut entries = facts.spec().into_iter().flat_map(|spec| &spec.accept);
-    let why = "the setting must be overlay, removeFromImage, lastHealthyNode, closedBudget, lastReplica, blockingPod, cephWarning, \
-               failingController or tryAgain. PVCs belong in spec.confirmDataLoss";
-    // `tryAgain` is for changes, and also for the reboot into a change that has failed elsewhere.
-    let wrong =
-        entries.find(|entry| !entry.is_for_operations() && entry.setting != Acceptance::TRY_AGAIN);
-    Vec::from_iter(wrong.map(|entry| FieldError::invalid("spec.accept", &entry.setting, why)))
+    Vec::from_iter(entries.find_map(|entry| {
+        let why = check_accepted_setting(entry).err()?;
+        let why = format!("{why}. PVCs belong in spec.confirmDataLoss");
+        Some(FieldError::invalid("spec.accept", &entry.setting, why))
+    }))
 }
