@@ -135,7 +135,7 @@ pub struct TalosClusterSpec {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     pub health_checks: Vec<HealthCheck>,
-    /// Whether rollouts that reboot machines wait after each batch until Longhorn and Rook are as healthy as before the rollout (default false). The commands that create or adopt a cluster set this field to true.
+    /// Whether rollouts that reboot machines wait after each batch until Longhorn and Rook are as healthy as before the rollout (default true). A cluster that has neither does not wait.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wait_for_storage: Option<bool>,
     /// Names of CSI drivers that store their data outside the cluster's machines. Before a wipe, Ichor does not ask you to confirm the loss of their PVCs. You need not list the usual drivers for NFS, SMB, iSCSI and clouds.

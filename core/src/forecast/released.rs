@@ -3,6 +3,7 @@
 //! A forecast assumes that the machines run the old objects. Such an edit suggests that they may
 //! not, so the forecast reports its effect as unknown.
 
+use crate::operations::steps::storage;
 use ichor_crds::{
     Acceptance, DriftPolicy, RebootPolicy, TalosClusterSpec, TalosMachine, UpgradePolicy,
 };
@@ -27,10 +28,7 @@ pub(super) fn by_cluster_edits(
             "upgradePolicy",
             stops_holding(|spec| spec.upgrade_policy != Some(UpgradePolicy::Automatic)),
         ),
-        (
-            "waitForStorage",
-            stops_holding(|spec| spec.wait_for_storage != Some(false)),
-        ),
+        ("waitForStorage", stops_holding(storage::is_awaited)),
         (
             "maintenanceWindows",
             !old.maintenance_windows.is_empty()

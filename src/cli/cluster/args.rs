@@ -257,7 +257,7 @@ impl SettingsArgs {
                     etcd_partition_size: Some(size),
                 }
             }),
-            wait_for_storage: Some(true),
+            wait_for_storage: None,
             external_storage_drivers: Vec::new(),
             drift_policy: None,
             reboot_policy: None,
@@ -318,14 +318,14 @@ mod tests {
         let minimal = json!({
             "endpoint": "https://10.5.0.10:6443", "talosVersion": "v1.14.0", "kubernetesVersion": "v1.37.0",
             "secretsBundleRef": {"name": "prod-bundle"}, "kubernetesAccess": "bundle", "bootstrap": true,
-            "drain": {"deleteEmptyDirData": true}, "waitForStorage": true,
+            "drain": {"deleteEmptyDirData": true},
         });
         let own = "prod --endpoint https://10.5.0.10:6443";
         assert_eq!(spec(own), Ok(minimal));
         let all = json!({
             "endpoint": "https://10.5.0.10:6443", "talosVersion": "v1.13.5", "kubernetesVersion": "v1.36.1",
             "secretsBundleRef": {"name": "prod-bundle"}, "kubernetesAccess": "self", "drain": {"deleteEmptyDirData": true},
-            "waitForStorage": true, "installImage": "registry.internal/installer", "certSANs": ["api.example", "10.5.0.9"],
+            "installImage": "registry.internal/installer", "certSANs": ["api.example", "10.5.0.9"],
             "network": {"podCIDRs": ["10.1.0.0/16", "fd00:1::/56"], "serviceCIDRs": ["10.2.0.0/16"], "dnsDomain": "prod.local"},
             "allowSchedulingOnControlPlanes": true, "bootstrap": true,
             "discovery": {"addresses": ["10.5.0.31", "fc00:22::2"], "cidrs": ["10.5.1.0/24"]},

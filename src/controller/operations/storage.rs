@@ -1,6 +1,7 @@
-//! Lets a rollout wait for Longhorn and Rook (`spec.waitForStorage`).
+//! Lets a rollout wait for Longhorn and Rook, unless `spec.waitForStorage` is false.
 
 use super::context::Context;
+use super::preflight;
 use ichor_core::Next;
 use ichor_core::operations::preflight::accepted;
 use ichor_core::operations::steps::{Task, storage};
@@ -12,7 +13,8 @@ use std::time::Duration;
 ///
 /// Before the first reboot, the existing problems are recorded in the status as a baseline. After
 /// that, the rollout waits while there are problems beyond the baseline [storage-no-worse]. At the
-/// end of the rollout, `tasks` is empty, and the baseline is removed.
+/// end of the rollout, `tasks` is empty, and the baseline is removed. A cluster without Longhorn
+/// and Rook gets no baseline.
 pub async fn await_storage(
     context: &Context,
     facts: &OperationFacts,
@@ -22,13 +24,16 @@ pub async fn await_storage(
     let is_enabled = facts
         .cluster
         .iter()
-        .any(|cluster| cluster.spec.wait_for_storage == Some(true));
+        .any(|cluster| storage::is_awaited(&cluster.spec));
     let runner = context.runner(&facts.operation);
     let report_wait = |wait| halted(facts, Halt::Wait(wait), &context.settings);
     match &status.storage_baseline {
         Some(baseline) => {
             if is_enabled {
-                let problems_now = runner.storage_problems(storage::returned_at(&status)).await;
+                let problems_now = runner
+                    .storage_problems(storage::returned_at(&status))
+                    .await
+                    .map(Option::unwrap_or_default);
                 if let Some(wait) = storage::wait_if_worse(baseline, problems_now, &accepted(facts))
                 {
                     return Some(report_wait(wait));
@@ -40,11 +45,19 @@ pub async fn await_storage(
             status.storage_baseline = None;
         }
         None if is_enabled && tasks.iter().any(Task::reboots) => {
+            let drains = tasks.iter().any(Task::needs_kubernetes);
             match runner.storage_problems(None).await {
-                Ok(problems) => status.storage_baseline = Some(storage::describe(&problems)),
-                Err(why) if tasks.iter().any(Task::needs_kubernetes) => {
-                    return storage::wait_if_worse(&[], Err(why), &accepted(facts))
-                        .map(report_wait);
+                Ok(None) => return None,
+                Ok(Some(problems)) => {
+                    status.storage_baseline = Some(storage::baseline(&status, &problems, drains));
+                }
+                Err(why) if drains => {
+                    // If the whole Kubernetes API is down, the preflight names the cause and the
+                    // remedy.
+                    let held = Box::pin(preflight::check(context, facts, tasks)).await;
+                    return held.or_else(|| {
+                        storage::wait_if_worse(&[], Err(why), &accepted(facts)).map(report_wait)
+                    });
                 }
                 // Go on without a baseline, because a reboot without a drain may be the way to
                 // repair the Kubernetes API.

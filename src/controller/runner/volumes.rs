@@ -98,12 +98,24 @@ impl Runner<'_> {
     }
 
     /// Returns the current problems of Longhorn and Rook, or the reason why they could not be read.
+    /// Returns `None` if the cluster has neither.
     pub async fn storage_problems(
         &self,
         returned_at: Option<Timestamp>,
-    ) -> Result<Vec<Problem>, String> {
-        let access = self.services.machines.administrator(self.cluster, None);
-        let found = Box::pin(async { access.await?.storage_problems(returned_at).await }).await;
-        found.map_err(|error| error.to_string())
+    ) -> Result<Option<Vec<Problem>>, String> {
+        let machines = &self.services.machines;
+        let read = async {
+            // Look for the CRDs with the same access as a drain. A cluster without them then does
+            // not depend on its endpoint, which Ichor's Pods may be unable to reach.
+            let nodes = machines.nodes(&machines.cluster(self.cluster).await?, None)?;
+            if !nodes.has_storage().await? {
+                return Ok(None);
+            }
+            let access = machines.administrator(self.cluster, None).await?;
+            access.storage_problems(returned_at).await.map(Some)
+        };
+        Box::pin(read)
+            .await
+            .map_err(|error: AccessRefused| error.to_string())
     }
 }

@@ -38,7 +38,7 @@ async fn a_rollout_waits_for_storage_and_a_wipe_for_its_claims() -> Result<()> {
     Box::pin(wipe(&target, &storage)).await
 }
 
-/// [storage-no-worse]
+/// The TalosCluster has no `spec.waitForStorage` [storage-no-worse].
 async fn roll(target: &Target, storage: &Storage) -> Result<()> {
     let plan = run(
         target.cluster.kubectl(),
@@ -46,8 +46,7 @@ async fn roll(target: &Target, storage: &Storage) -> Result<()> {
         "",
     )
     .await?;
-    check_output(&plan, 0, &["reports MON_DISK_LOW", "spec.waitForStorage"])?;
-    target.set(json!({"waitForStorage": true})).await?;
+    check_output(&plan, 0, &["reports MON_DISK_LOW"])?;
     let accept = json!([{"setting": "lastReplica", "value": "shop/db"}]);
     let workers = json!({"kind": "reboot", "rollingReboot": {"target": {"role": "worker"}}, "accept": accept});
     target.request("stored", workers).await?;

@@ -26,27 +26,18 @@ pub(super) fn health_checks(facts: &Facts<'_>, readings: &Readings) -> Vec<Findi
     })
 }
 
-/// Warns if Longhorn or Rook already has problems, or if a rollout would not wait for them to
-/// recover.
+/// Warns if Longhorn or Rook already has problems.
 pub(super) fn storage(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding> {
     if !facts.stops_machines() {
         return Vec::new();
     }
     let question = "whether Longhorn or Rook has problems";
     check_reading(&readings.storage, question, |problems| {
-        let Some(problems) = problems else {
-            return Vec::new();
-        };
-        let mut findings = Vec::new();
-        if !problems.is_empty() {
-            let text = format!("storage has problems already: {}", listed(problems));
-            findings.push(Finding::warning(text));
-        }
-        if facts.kind().is_rollout() && facts.cluster.spec.wait_for_storage.is_none() {
-            findings.push(Finding::warning(
-                "the cluster has Longhorn or Rook, but the rollout does not wait for them. Set spec.waitForStorage of the TalosCluster",
-            ));
-        }
-        findings
+        problems
+            .iter()
+            .filter(|problems| !problems.is_empty())
+            .map(|problems| format!("storage has problems already: {}", listed(problems)))
+            .map(Finding::warning)
+            .collect()
     })
 }

@@ -1,4 +1,4 @@
-//! The built-in health checks for Longhorn and Rook, which `spec.waitForStorage` enables.
+//! The built-in health checks for Longhorn and Rook, which run unless `spec.waitForStorage` is false.
 //!
 //! Unlike a user's health checks, these checks tolerate problems that existed before the rollout,
 //! because some Ceph warnings never clear [storage-no-worse].
@@ -12,7 +12,9 @@ use crate::talos::halt::Wait;
 use ichor_crds::conditions::machine::HEALTH_CHECK_FAILED;
 use ichor_crds::conditions::reclaim::KUBERNETES_UNAVAILABLE;
 use ichor_crds::text::bounded;
-use ichor_crds::{Acceptance, HealthCheck, MachineOperationPhase, TalosOperationStatus};
+use ichor_crds::{
+    Acceptance, HealthCheck, MachineOperationPhase, TalosClusterSpec, TalosOperationStatus,
+};
 use k8s_openapi::jiff::Timestamp;
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -61,6 +63,28 @@ impl fmt::Display for Problem {
         };
         formatter.write_str(&bounded(&text, PROBLEM_LENGTH_MAX))
     }
+}
+
+/// Whether the rollouts of a cluster wait for its storage.
+pub fn is_awaited(cluster: &TalosClusterSpec) -> bool {
+    cluster.wait_for_storage != Some(false)
+}
+
+/// Returns the baseline for a rollout that has none yet. `drains` says whether its next batch drains
+/// a running machine.
+///
+/// A rollout may have rebooted machines without a baseline, for example under an earlier release of
+/// Ichor. It may then have caused the current problems itself, so none is tolerated. That does not
+/// apply to a batch without a drain, which may be the repair that the storage needs.
+pub fn baseline(status: &TalosOperationStatus, problems: &[Problem], drains: bool) -> Vec<String> {
+    let has_rebooted = status
+        .machines
+        .iter()
+        .any(|entry| entry.phase == MachineOperationPhase::Completed && entry.boot_id.is_some());
+    if has_rebooted && drains {
+        return Vec::new();
+    }
+    describe(problems)
 }
 
 /// Returns the descriptions of problems, which are also the entries of a baseline.
@@ -338,6 +362,26 @@ mod tests {
             (wait.reason, wait.cause),
             (HEALTH_CHECK_FAILED, KUBERNETES_UNAVAILABLE)
         );
+    }
+
+    #[test]
+    fn a_late_baseline_tolerates_nothing_that_the_rollout_may_have_caused() {
+        let volume = json!({"state": "attached", "robustness": "degraded"});
+        let degraded = problems("Volume", &volume, None);
+        for (phase, boot, drains, tolerates) in [
+            ("Pending", None, true, true),
+            // The machine has left the cluster before its turn.
+            ("Completed", None, true, true),
+            ("Completed", Some("boot-1"), true, false),
+            ("Completed", Some("boot-1"), false, true),
+        ] {
+            let entry = json!({"name": "a", "phase": phase, "bootID": boot});
+            let status = json!({"phase": "InProgress", "machines": [entry]});
+            let status = serde_json::from_value(status).expect("a status");
+            let known = baseline(&status, &degraded, drains);
+            let wait = wait_if_worse(&known, Ok(degraded.clone()), &BTreeSet::new());
+            assert_eq!(wait.is_none(), tolerates, "{phase} {boot:?} {drains}");
+        }
     }
 
     #[test]

@@ -73,7 +73,6 @@ pub(super) fn minimal_cluster(
     });
     let mut spec: TalosClusterSpec = serde_json::from_value(required).ok()?;
     spec.drain = Some(DrainSettings::of_new_cluster());
-    spec.wait_for_storage = Some(true);
     if let Some(stored) = &input.stored.cluster {
         spec = merge_with_stored(spec, stored.spec.clone());
     }
@@ -114,7 +113,6 @@ fn merge_with_stored(found: TalosClusterSpec, stored: TalosClusterSpec) -> Talos
         cni: stored
             .cni
             .filter(|cni| cni.provider == Some(CniProvider::Cilium)),
-        wait_for_storage: stored.wait_for_storage.or(found.wait_for_storage),
         ..stored
     }
 }
