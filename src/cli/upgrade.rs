@@ -4,13 +4,17 @@ use crate::actions::api::cluster::{approved_machines, find_cluster};
 use crate::actions::operation::ClusterRequest;
 use crate::actions::operation::images::talos_versions;
 use crate::actions::view::plan::{Plan, obsolete_objects, parse_version};
+use crate::cli::answers::Answers;
 use crate::cli::objects::remark;
 use crate::cli::operation::{EXIT_CODES, RolloutArgs, StartArgs, start};
 use crate::cli::outcome::Outcome;
 use crate::cli::output::{self, OutputFormat};
+use crate::cli::screen::{Label, Line, Screen};
 use crate::runtime::names;
 use anyhow::Context as _;
+use ichor_core::cluster::manifests::may_hold_data;
 use ichor_core::cluster::skew::{Release, kubernetes_releases, preview_warning};
+use ichor_core::common::text::listed;
 use ichor_crds::{OperationKind, TalosCluster};
 use kube::{Client, ResourceExt as _};
 
@@ -67,7 +71,7 @@ pub struct CiliumArgs {
 /// Arguments of `ichor upgrade manifests`.
 #[derive(Debug, clap::Args)]
 pub struct ManifestsArgs {
-    /// Also delete the objects that the plan lists as obsolete. The command then always asks for confirmation, so that you see the list.
+    /// Also delete the objects that the plan lists as obsolete. The command then always asks for confirmation, so that you see the list. Only an answer at a terminal deletes a Namespace, a CRD or a volume.
     #[arg(long, conflicts_with = "yes")]
     prune: bool,
     #[command(flatten)]
@@ -134,15 +138,38 @@ pub async fn run(command: &UpgradeCommand) -> anyhow::Result<Outcome> {
             version: args.version.clone(),
             ..ClusterRequest::default()
         },
-        UpgradeCommand::Manifests(args) if args.prune => ClusterRequest {
-            prune: obsolete_objects(&cluster),
-            ..ClusterRequest::default()
-        },
+        UpgradeCommand::Manifests(args) if args.prune => {
+            let prune = obsolete_objects(&cluster);
+            if let Some(outcome) = stop_unread_data_loss(&prune, &common.start) {
+                return Ok(outcome);
+            }
+            ClusterRequest {
+                prune,
+                ..ClusterRequest::default()
+            }
+        }
         UpgradeCommand::Manifests(_) => ClusterRequest::default(),
     };
     let operation = request.build(kind, &name, kube.namespace());
     let plan = Plan::of_cluster(operation, &cluster).without_questions_if(common.yes);
     Box::pin(start(&client, &plan, &common.start)).await
+}
+
+/// Stops a script that would prune objects with data [scripts-name-findings]. They also look
+/// obsolete if the download of their manifest has failed.
+fn stop_unread_data_loss(prune: &[String], start: &StartArgs) -> Option<Outcome> {
+    let mut with_data = prune.to_vec();
+    with_data.retain(|id| may_hold_data(id));
+    if with_data.is_empty() || start.dry_run || Answers::new().on_terminal() {
+        return None;
+    }
+    let text = format!(
+        "nothing was changed, because a piped answer does not confirm the loss of the data in {}. Answer at a terminal, or first delete these objects yourself",
+        listed(&with_data)
+    );
+    Screen::on_stderr_if(start.watch.end.output.is_some())
+        .print_last(&[Line::step(Label::Waiting, text)]);
+    Some(Outcome::Waiting)
 }
 
 /// Prints the versions of Talos to which a cluster can be upgraded, the newest first.

@@ -121,6 +121,19 @@ impl fmt::Display for Id {
     }
 }
 
+/// Whether deleting an object may destroy data. `id` is an [`Id`] as text. Kubernetes deletes the
+/// PVCs of a Namespace with it, and the custom resources of a CRD.
+pub fn may_hold_data(id: &str) -> bool {
+    const KINDS: [&str; 4] = [
+        "Namespace",
+        "CustomResourceDefinition.apiextensions.k8s.io",
+        "PersistentVolume",
+        "PersistentVolumeClaim",
+    ];
+    id.split_once(' ')
+        .is_some_and(|(kind, _)| KINDS.contains(&kind))
+}
+
 /// Chooses the control plane from which the manifests are read. In this order, it prefers a machine
 /// that is running, that has no upgrade hold, and that has the newest Talos.
 pub fn source_machine<'a>(
@@ -459,6 +472,22 @@ mod tests {
             let warnings = restart_warnings(&[ManifestObject { state, name }]);
             assert_eq!(warnings.len(), usize::from(want.is_some()));
             assert!(want.is_none_or(|words| warnings[0].contains(words)));
+        }
+    }
+
+    #[test]
+    fn only_volumes_and_objects_that_contain_others_may_hold_data() {
+        for (version, kind, want) in [
+            ("v1", "Namespace", true),
+            ("v1", "PersistentVolume", true),
+            ("v1", "PersistentVolumeClaim", true),
+            ("apiextensions.k8s.io/v1", "CustomResourceDefinition", true),
+            ("apps/v1", "DaemonSet", false),
+            ("v1", "ConfigMap", false),
+        ] {
+            let manifest = json!({"apiVersion": version, "kind": kind, "metadata": {"name": "a"}});
+            let id = Id::of(&manifest).to_string();
+            assert_eq!(may_hold_data(&id), want, "{id}");
         }
     }
 }

@@ -10,7 +10,9 @@ use ichor_ground::controller::{NAMESPACE, SHORT_DEADLINE, signal};
 use ichor_ground::kubectl::CommandOutput;
 use ichor_ground::scheduler::bind_daemons;
 use ichor_ground::wait::within;
-use ichor_ground::{Controller, ExistingCluster, ExistingMachine, World, ensure_eq, eventually};
+use ichor_ground::{
+    Controller, ExistingCluster, ExistingMachine, World, ensure_eq, eventually, terminal,
+};
 use ichor_simulator::NodeHandle;
 use kube::api::ListParams;
 use kube::{Api, ResourceExt as _};
@@ -282,7 +284,9 @@ impl Home {
     async fn inline(&self, maps: &[(&str, &str)]) -> Result<()> {
         let manifests = maps.iter().map(|(name, value)| {
             let map = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name, "namespace": "kube-system"}, "data": {*value: ""}});
-            json!({"name": name, "contents": map.to_string()})
+            let namespace = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}});
+            let object = if *name == "space" { namespace } else { map };
+            json!({"name": name, "contents": object.to_string()})
         });
         let text =
             json!({"cluster": {"inlineManifests": manifests.collect::<Vec<_>>()}}).to_string();
@@ -411,6 +415,7 @@ async fn manifests_are_applied_and_pruned_on_request(home: &Home) -> Result<()> 
         ("changed", "first"),
         ("dropped", "first"),
         ("helm", "first"),
+        ("space", "first"),
     ])
     .await?;
     home.create_manifests().await?;
@@ -434,7 +439,16 @@ async fn manifests_are_applied_and_pruned_on_request(home: &Home) -> Result<()> 
     ensure_eq!(data, r#"{"second":""} {"first":""} {"first":""}"#);
     home.reports(MANIFESTS_DIFFER, Some("applyManifests does. Obsolete"))
         .await?;
-    let pruned = home.ichor("upgrade manifests --prune --watch").await?;
+    let prune = "upgrade manifests --prune --watch";
+    let piped = home.ichor(prune).await?;
+    check_output(
+        &piped,
+        3,
+        &["nothing was changed", "data in Namespace space."],
+    )?;
+    let mut command = tokio::process::Command::new(common::ichor());
+    command.args(prune.split(' '));
+    let pruned = terminal::run(&home.world.plane.kubectl(), command, Some("home")).await?;
     check_order(
         &pruned,
         &[
