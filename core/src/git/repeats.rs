@@ -5,7 +5,7 @@
 //! records these requests in a Lease. When a file creates a recorded request again, admission marks
 //! it as a copy, which starts nothing.
 
-pub mod retry;
+pub mod annotations;
 
 use super::tools::Tool;
 use crate::common::applied::{is_applied, is_created_by_command, is_exported};

@@ -462,7 +462,7 @@ pub const WARNINGS: &[(&str, &str, &str, &str)] = &[
     (
         "TalosEtcdBackup",
         "backup_now",
-        "the annotation backup-now in an applied file",
+        "a backup or an export with the annotation backup-now is applied; any other applied file with it is refused",
         "… is set in an applied file, so every apply takes a snapshot. Remove it from the file and use",
     ),
     (

@@ -1,5 +1,6 @@
 //! The admission rules that several kinds share. The rules of one kind are in `kinds`.
 
+pub(crate) mod applied_annotations;
 pub(crate) mod blank;
 pub(crate) mod common;
 pub(crate) mod copies;
@@ -10,7 +11,6 @@ pub(crate) mod machine_state;
 pub(crate) mod owners;
 pub(crate) mod patch_secret;
 pub(crate) mod rendered;
-pub(crate) mod retry;
 pub(crate) mod schematic;
 pub(crate) mod target;
 pub(crate) mod versions;

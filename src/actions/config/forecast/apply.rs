@@ -7,7 +7,7 @@ use super::state::{
 use super::warnings::{Edited, Warnings};
 use ichor_core::common::schema::{Mistake, Schemas};
 use ichor_core::common::text::listed;
-use ichor_core::git::repeats::retry;
+use ichor_core::git::repeats::annotations;
 use ichor_core::git::tools::{TOOLS, Tool};
 use ichor_webhook::{DryRun, Settings};
 use serde::Deserialize as _;
@@ -30,7 +30,7 @@ pub(super) async fn apply(
     let mut edited = Vec::new();
     // Admission recognizes an applied annotation by its field manager, which a file does not have.
     for file in new.objects.values().chain(&new.requests) {
-        let refusal = retry::refusal_of_file(file, &settings.namespace);
+        let refusal = annotations::refusal_of_file(file, &settings.namespace);
         report_refusal(report, file, refusal.as_slice());
     }
     // First check each edit on its own against the old objects, because Flux does a dry run of

@@ -35,7 +35,7 @@ pub use single::check_object;
 use anyhow::{Result, ensure};
 use ichor_core::common::schema::{Mistake, Schemas};
 use ichor_core::common::warning::{Warning, WarningKind};
-use ichor_core::git::repeats::retry;
+use ichor_core::git::repeats::annotations;
 use ichor_core::setup::discovery::DISCOVER_NOW;
 use ichor_crds::{ABANDON, ADOPTED, BACKUP_NOW, GROUP, RETRY, VERSION};
 use ichor_webhook::{DryRun, Settings};
@@ -240,7 +240,7 @@ fn check_schema_and_git_fields(
         report.add_for_field(Severity::Error, object, &mistake.path, &mistake.text);
     }
     let mut unfit = fields_unfit_for_git(object.value());
-    if let Some(refusal) = retry::refusal_of_file(object.value(), namespace) {
+    if let Some(refusal) = annotations::refusal_of_file(object.value(), namespace) {
         unfit.retain(|(path, _)| *path != refusal.path);
         report.add_for_field(Severity::Error, object, &refusal.path, &refusal.text);
     }

@@ -24,8 +24,8 @@ use crate::request::{
     AdmissionKind, Change, DefaultValue, DeletionRule, FieldRule, Rule, WarningRule, warnings,
 };
 use crate::review::denial::FailedLookup;
+use crate::rules::applied_annotations;
 use crate::rules::blank;
-use crate::rules::retry;
 use crate::rules::versions::{Minor, NEWEST_CONTRACT};
 use ichor_certs::bundle::ValueError;
 use ichor_crds::{
@@ -83,7 +83,7 @@ impl AdmissionKind for TalosCluster {
         power::ups,
         shape::immutable_bundle,
         shape::immutable_bootstrap,
-        retry::of_cluster,
+        applied_annotations::of_cluster,
     ];
     const RULES: &'static [Rule<Self>] = &[
         upgrade::one_minor_at_a_time,

@@ -10,6 +10,7 @@ use crate::lookups::{ClusterLookup, Lookups, Secret};
 use crate::paths::{Paths, paths};
 use crate::request::{AdmissionKind, FieldRule, Rule, WarningRule, warnings};
 use crate::review::denial::FailedLookup;
+use crate::rules::applied_annotations;
 use crate::rules::common::cluster_missing;
 use ichor_crds::{TalosEtcdBackup, TalosEtcdBackupSpec};
 use tokio::try_join;
@@ -39,6 +40,7 @@ impl AdmissionKind for TalosEtcdBackup {
         shape::destination,
         shape::encryption,
         recipient::recipients,
+        applied_annotations::of_backup,
     ];
     const RULES: &'static [Rule<Self>] = &[shape::credentials, shape::bundle];
     const WARNINGS: &'static [WarningRule<Self>] = warnings![

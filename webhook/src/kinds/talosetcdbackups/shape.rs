@@ -139,7 +139,7 @@ pub(super) fn unencrypted(snapshot: &Snapshot) -> Option<String> {
     })
 }
 
-/// Warns that an applied file would repeat the request [warn-about-repeated-requests].
+/// Warns that the applied file of a restored backup would repeat the request [warn-about-repeated-requests].
 pub(super) fn backup_now(snapshot: &Snapshot) -> Option<String> {
     snapshot.facts.applied_annotations.contains(BACKUP_NOW).then(|| {
         format!("{BACKUP_NOW} is set in an applied file, so every apply takes a snapshot. Remove it from the file and use: kubectl annotate talosetcdbackup NAME -n {} {BACKUP_NOW}=true", snapshot.facts.namespace)

@@ -31,6 +31,13 @@ fn stored(changes: &[(&str, Value)]) -> Value {
     with(with(backup(&[]), &[("/metadata/annotations", by)]), changes)
 }
 
+/// Returns a stored backup as a restore creates it again.
+fn restored(stored: Value) -> Value {
+    let fields = json!({"f:metadata": {"f:annotations": {"f:ichor.maesh.dev/requested-by": {}}}});
+    let managers = json!([{"manager": "velero", "operation": "Update", "fieldsV1": fields}]);
+    with(stored, &[("/metadata/managedFields", managers)])
+}
+
 /// [never-show-secrets]: no message contains the password.
 #[tokio::test]
 async fn a_password_in_the_endpoint_is_refused_and_not_repeated() {
@@ -201,10 +208,9 @@ async fn only_a_stored_or_restored_backup_may_neither_have_nor_decline_encryptio
 
     let edited = stored(&[omitted, ("/spec/schedule", json!("@daily"))]);
     update(stub(), &plain, &edited).await.check_warning(warning);
-    let fields = json!({"f:metadata": {"f:annotations": {"f:ichor.maesh.dev/requested-by": {}}}});
-    let managers = json!([{"manager": "velero", "operation": "Update", "fieldsV1": fields}]);
-    let restored = with(plain, &[("/metadata/managedFields", managers)]);
-    create(stub(), &restored).await.check_warning(warning);
+    create(stub(), &restored(plain))
+        .await
+        .check_warning(warning);
 }
 
 /// The caller must be allowed to read the credentials, also when the destination changes (confused deputy).
@@ -255,6 +261,10 @@ async fn probable_mistakes_cause_warnings() {
         let often = backup(&[("/spec/schedule", json!(schedule))]);
         create(stub(), &often).await.check_warning(want);
     }
+}
+
+#[tokio::test]
+async fn an_applied_file_may_not_request_a_snapshot() {
     let file =
         json!({"metadata": {"annotations": {"ichor.maesh.dev/backup-now": "true"}}}).to_string();
     let applied = stored(&[
@@ -269,7 +279,9 @@ async fn probable_mistakes_cause_warnings() {
     ]);
     update(stub(), &stored(&[]), &applied)
         .await
-        .check_warning("every apply takes a snapshot");
+        .check("metadata.annotations[ichor.maesh.dev/backup-now]: Forbidden: may not be set in an applied file");
+    let response = create(stub(), &restored(applied)).await;
+    response.check_warning("every apply takes a snapshot");
 }
 
 #[tokio::test]

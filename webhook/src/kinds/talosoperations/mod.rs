@@ -20,7 +20,7 @@ use crate::review::denial::FailedLookup;
 use crate::review::object_names::{machine_name, named};
 use crate::rules::blank;
 use crate::rules::common::{self, cluster_exists};
-use crate::rules::{copies, retry};
+use crate::rules::{applied_annotations, copies};
 use candidates::Candidates;
 use ichor_core::operations::{Kind, Request, Verb, wipe};
 use ichor_crds::{
@@ -66,7 +66,7 @@ impl AdmissionKind for TalosOperation {
         consent::accepted_settings,
         immutable::only_paused_changes,
         immutable::started_restore_cannot_pause,
-        retry::of_wipe,
+        applied_annotations::of_wipe,
     ];
     const RULES: &'static [Rule<Self>] = &[
         cluster_exists,
