@@ -36,7 +36,7 @@ impl Allowed {
     }
 
     /// Whether a kind, or the field at a path, is allowed.
-    pub(crate) fn has(&self, path: &str) -> bool {
+    pub fn has(&self, path: &str) -> bool {
         self.allows_all || self.names.contains(&name_of(path))
     }
 }

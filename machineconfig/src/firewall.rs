@@ -23,7 +23,7 @@ pub fn admits(config: &Config, source: IpNet) -> bool {
 }
 
 /// Whether the firewall closes the port of the Talos API to all sources.
-pub(crate) fn admits_nobody(config: &Config) -> bool {
+pub fn admits_nobody(config: &Config) -> bool {
     let is_empty = |rule: &Value| items(&rule["ingress"]).is_empty();
     if blocks_by_default(config) {
         api_port_rules(config).all(is_empty)

@@ -58,12 +58,12 @@ pub use inventory::{Inventory, Part};
 pub use keys::Keys;
 pub use merged::MergedField;
 pub use node::NodeChanges;
-pub use patch::Patch;
+pub use patch::{MergeConflict, Patch, merge_conflicts};
 pub use protect::{Circumstances, Forbidden, Protected, Trial, protected_changes};
 pub use reject::{
     DENIED_API_SERVER_ARGUMENTS, Finding, Rejection, Weight, findings, findings_allowing,
     is_label_key, is_label_value, repeated_customization, repeated_items, size_in_bytes,
-    size_problem, subnet_problems,
+    size_problem, static_pod_files, subnet_problems,
 };
 pub use render::{
     Input, RankedPatch, RenderError, Running, Skipped, disk_expression, kubernetes_version, render,

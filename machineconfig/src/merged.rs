@@ -3,7 +3,8 @@
 //! Stored patches rely on the merge. For example, an authentication patch with only `jwt` keeps the
 //! default for `anonymous`. Without that default, Kubernetes would allow anonymous requests on
 //! every path. So Ichor can adopt Talos's behavior only with a new contract
-//! [same-input-same-bytes].
+//! [same-input-same-bytes]. A write that makes Ichor merge the values of two patches is refused:
+//! see [`crate::merge_conflicts`].
 
 use crate::config::{Config, Document};
 use serde_json::Value;

@@ -1,6 +1,9 @@
 //! Patches: strategic merge patches of one or more documents, and JSON patches (RFC 6902).
 
+mod conflicts;
 mod operations;
+
+pub use conflicts::{MergeConflict, merge_conflicts};
 
 use crate::config::{Config, Document, Id};
 use crate::delete::{self, Delete, Missing};

@@ -21,6 +21,7 @@ mod subnets;
 mod values;
 mod volumes;
 
+pub use files::static_pod_files;
 pub use labels::{is_label_key, is_label_value};
 pub use subnets::subnet_problems;
 pub use values::DENIED_API_SERVER_ARGUMENTS;
@@ -94,7 +95,7 @@ pub fn findings_allowing(config: &Config, allowed: &Allowed) -> Vec<Finding> {
     let mut found: Vec<_> = rejections.collect();
     let is_worker = parts.is_worker();
     if let Some(main) = parts.main {
-        files::check(main, &mut found);
+        files::check(main, allowed, &mut found);
         found.extend(kernel_arguments(main));
     }
     for document in config.documents().iter().filter(|it| it.is_known()) {

@@ -29,6 +29,7 @@ pub struct Secrets {
     pub(crate) entries: Entries,
     /// See [`Self::with_identity`].
     pub(crate) needs_identity: bool,
+    are_placeholders: bool,
 }
 
 /// A CA with its key.
@@ -112,6 +113,7 @@ impl Secrets {
             service_account: bundle.pem("certs.k8sserviceaccount.key")?,
             entries,
             needs_identity: false,
+            are_placeholders: false,
         })
     }
 
@@ -134,6 +136,11 @@ impl Secrets {
     /// Whether the bundle has entries that talosctl ignores: names of keys, further keys, or issuers.
     pub fn has_entries(&self) -> bool {
         self.entries != Entries::default()
+    }
+
+    /// Whether these are [`Self::placeholders`], so that no machine gets a render with them.
+    pub fn are_placeholders(&self) -> bool {
+        self.are_placeholders
     }
 
     /// Returns secrets that all consist of the same text, for renders that are not sent.
@@ -162,6 +169,7 @@ impl Secrets {
             service_account: pem,
             entries: Entries::default(),
             needs_identity: false,
+            are_placeholders: true,
         }
     }
 }

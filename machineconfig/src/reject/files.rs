@@ -5,18 +5,33 @@
 //! `internal/app/machined/pkg/runtime/v1alpha1/v1alpha1_sequencer_tasks.go`.
 
 use super::{Finding, Weight, shown};
-use crate::config::Document;
+use crate::Allowed;
+use crate::config::{Config, Document};
 use crate::effects::CRI_FILE;
 use crate::network::items;
 
 const STATIC_POD_DIRECTORY: &str = "/etc/kubernetes/manifests";
 
-pub(super) fn check(main: &Document, found: &mut Vec<Finding>) {
+/// Returns the paths of the files that a configuration creates in the directory of static Pods.
+pub fn static_pod_files(config: &Config) -> impl Iterator<Item = &str> {
+    config
+        .documents()
+        .iter()
+        .filter(|document| document.id.is_main())
+        .flat_map(|main| items(&main.value()["machine"]["files"]))
+        .filter(|file| file["op"] == "create")
+        .filter_map(|file| file["path"].as_str())
+        .filter(|path| is_static_pod(path))
+}
+
+pub(super) fn check(main: &Document, allowed: &Allowed, found: &mut Vec<Finding>) {
     for file in items(&main.value()["machine"]["files"]) {
         let path = file["path"].as_str().unwrap_or_default();
         let problem = match file["op"].as_str() {
             Some("create") if is_static_pod(path) => {
-                found.push(static_pod_finding(path));
+                if !allowed.has("machine.files") {
+                    found.push(static_pod_finding(path));
+                }
                 continue;
             }
             Some("create") if !may_create(path) => {
@@ -39,7 +54,7 @@ fn is_static_pod(path: &str) -> bool {
 
 /// Reports a file in the directory of static Pods. Talos 1.10 to 1.13 write the files before
 /// `/etc/kubernetes` is writable. The finding is only advice, because a configuration does not say
-/// which release of Talos will run it.
+/// which release of Talos will run it. Callers that know the release refuse [`static_pod_files`].
 fn static_pod_finding(path: &str) -> Finding {
     let text = format!(
         "machine.files: Talos 1.10 to 1.13 would not boot with {}; declare a static Pod in machine.pods",
