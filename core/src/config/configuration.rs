@@ -8,6 +8,7 @@ use crate::MachineExt as _;
 use crate::config::assessment::{Assessment, Basis};
 use crate::config::claims::{Claim, Conflict, claims};
 use crate::config::encryption::lacks_key;
+use crate::config::harmful::{self, Variables};
 use crate::config::lookup::find;
 use crate::config::risks::Risks;
 use crate::config::tested::{Refusal, Tested, TestedPatches};
@@ -107,6 +108,17 @@ impl fmt::Debug for Rendered {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Rendered({})", self.hash)
     }
+}
+
+/// The first configuration of a machine, which may have a harmful value.
+#[derive(Debug)]
+pub struct First {
+    /// The configuration.
+    pub rendered: Rendered,
+    /// The addresses of the machine.
+    pub claims: Vec<Claim>,
+    /// The error with which [`Objects::render_first`] refuses a harmful value in the configuration.
+    pub harm: Option<ConfigurationError>,
 }
 
 /// A new configuration for an already configured machine, and what sending it would change.
@@ -265,7 +277,7 @@ impl Objects {
     }
 
     /// Renders the first configuration of the machine. Fails if a patch selects a different
-    /// installation disk than the disk that a person has confirmed.
+    /// installation disk than the disk that a person has confirmed, or has a harmful value.
     pub fn render_first(&self, secrets: &Secrets) -> Result<Rendered, ConfigurationError> {
         self.render_first_with_claims(secrets)
             .map(|(rendered, _)| rendered)
@@ -277,13 +289,31 @@ impl Objects {
         &self,
         secrets: &Secrets,
     ) -> Result<(Rendered, Vec<Claim>), ConfigurationError> {
+        let first = self.render_first_despite_harm(secrets)?;
+        match first.harm {
+            Some(harm) => Err(harm),
+            None => Ok((first.rendered, first.claims)),
+        }
+    }
+
+    /// Like [`Self::render_first_with_claims`], but a harmful value is no error. This is for a
+    /// machine that already runs the objects, and for its replacement in a restore, when nobody
+    /// can correct a patch.
+    pub fn render_first_despite_harm(
+        &self,
+        secrets: &Secrets,
+    ) -> Result<First, ConfigurationError> {
         let config = self.render(None, secrets)?;
         if install_disk(&config) != install_disk(&self.render_unpatched(None, secrets)?) {
             return Err(ConfigurationError::Disk);
         }
-        let added = self.check_render(None, &config, secrets)?;
+        let claims = self.check_render(None, &config, secrets)?;
         let concealed = self.concealed().with_digests(secrets);
-        Ok((Rendered::new(&config, concealed), added))
+        Ok(First {
+            rendered: Rendered::new(&config, concealed),
+            claims,
+            harm: self.refuse_new_harm(None, &config, secrets).err(),
+        })
     }
 
     /// Renders the configuration for a machine that runs `current`, checks it, and compares it with
@@ -309,6 +339,7 @@ impl Objects {
             .keep_unknown(current);
         let is_control_plane = self.machine.is_control_plane();
         rotation::keep_cas_if_served_last(&self.cluster, is_control_plane, current, &mut config);
+        self.refuse_new_harm(Some(current), &config, secrets)?;
         Ok(Update {
             added: self.check_render(Some(current), &config, secrets)?,
             ..self.compare(current, config, secrets, tested)
@@ -514,6 +545,46 @@ impl Objects {
             .difference(&preexisting)
             .copied()
             .collect())
+    }
+
+    /// Fails if `config` has a harmful value that `current` does not have. The error names the
+    /// patch that causes the harm.
+    fn refuse_new_harm(
+        &self,
+        current: Option<&Config>,
+        config: &Config,
+        secrets: &Secrets,
+    ) -> Result<(), ConfigurationError> {
+        // A render with placeholders is a check of files, whose variables are replaced later.
+        let variables = if secrets.are_placeholders() {
+            Variables::Pending
+        } else {
+            Variables::Literal
+        };
+        // In maintenance mode, a machine reports the version of its boot medium.
+        let running = current.and(self.machine.talos_version());
+        let check = harmful::Check::new(&self.cluster.spec, running, &self.patches, variables);
+        let harms = |config: &Config| match current {
+            Some(_) => check.harms(config),
+            None => check.harms_of_first(config),
+        };
+        let preexisting: HashSet<_> = current
+            .into_iter()
+            .flat_map(harms)
+            .map(|harm| harm.identity)
+            .collect();
+        let new = harms(config)
+            .into_iter()
+            .find(|harm| !preexisting.contains(&harm.identity));
+        let Some(new) = new else {
+            return Ok(());
+        };
+        let has_problem = |config: &Config| {
+            harms(config)
+                .iter()
+                .any(|harm| harm.identity == new.identity)
+        };
+        Err(self.conceal(self.blame_patch(&new.text, has_problem, current, secrets)))
     }
 
     /// Fails if a patch deletes an encryption key that the machine has. For a new machine, the keys

@@ -5,57 +5,58 @@
 //! validation already rejects the mistake there.
 
 use super::lookup::MAIN;
+use Danger::{EachValue, Harmless, WholeList};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use ichor_machineconfig::Config;
+use ichor_machineconfig::{Allowed, Config};
 use serde_json::Value;
 use std::fmt;
 use std::net::{IpAddr, Ipv6Addr};
 
 /// The settings to check: the kind of a document, the path of the setting in that document, the form
-/// that its values must have, and the effect of another value.
+/// that its values must have, the effect of another value, and when such a value is refused.
 ///
 /// A path passes through lists, and `*` is any key of a map.
 #[rustfmt::skip]
-const SETTINGS: [(&str, &str, Form, &str); 25] = [
+const SETTINGS: [(&str, &str, Form, &str, Danger); 25] = [
     // v1alpha1/v1alpha1_network_bridge.go drops the entry.
-    (MAIN, "machine.network.nameservers", Form::Address, "ignores"),
+    (MAIN, "machine.network.nameservers", Form::Address, "ignores", WholeList(OTHER_RESOLVERS)),
     // internal/pkg/ntp/ntp.go skips a server that it cannot look up, and
     // network/timeserver_merge.go has dropped the default servers.
-    (MAIN, "machine.time.servers", Form::TimeServer, NO_TIME),
-    ("TimeSyncConfig", "ntp.servers", Form::TimeServer, NO_TIME),
+    (MAIN, "machine.time.servers", Form::TimeServer, NO_TIME, WholeList(STOPS_CLOCK)),
+    ("TimeSyncConfig", "ntp.servers", Form::TimeServer, NO_TIME, WholeList(STOPS_CLOCK)),
     // secrets/root.go puts any other text into the certificate as a name, which no client asks for.
-    (MAIN, "machine.certSANs", Form::CertificateName, NO_NAME),
-    (MAIN, "cluster.apiServer.certSANs", Form::CertificateName, NO_NAME),
-    ("KubeAPIServerConfig", "certExtraSANs", Form::CertificateName, NO_NAME),
+    (MAIN, "machine.certSANs", Form::CertificateName, NO_NAME, Harmless),
+    (MAIN, "cluster.apiServer.certSANs", Form::CertificateName, NO_NAME, Harmless),
+    ("KubeAPIServerConfig", "certExtraSANs", Form::CertificateName, NO_NAME, Harmless),
     // network/device_config.go compares the pattern with the address as Go prints it.
-    (MAIN, "machine.network.interfaces.deviceSelector.hardwareAddr", Form::MacPattern, NO_LINK),
-    (MAIN, "machine.network.interfaces.deviceSelector.permanentAddr", Form::MacPattern, NO_LINK),
-    (MAIN, "machine.network.interfaces.bond.deviceSelectors.hardwareAddr", Form::MacPattern, NO_BOND_LINK),
-    (MAIN, "machine.network.interfaces.bond.deviceSelectors.permanentAddr", Form::MacPattern, NO_BOND_LINK),
+    (MAIN, "machine.network.interfaces.deviceSelector.hardwareAddr", Form::MacPattern, NO_LINK, EachValue(LOSES_LINK)),
+    (MAIN, "machine.network.interfaces.deviceSelector.permanentAddr", Form::MacPattern, NO_LINK, EachValue(LOSES_LINK)),
+    (MAIN, "machine.network.interfaces.bond.deviceSelectors.hardwareAddr", Form::MacPattern, NO_BOND_LINK, EachValue(LOSES_LINK)),
+    (MAIN, "machine.network.interfaces.bond.deviceSelectors.permanentAddr", Form::MacPattern, NO_BOND_LINK, EachValue(LOSES_LINK)),
     // The function mac() of pkg/machinery/cel prints an address in the same way.
-    ("LinkAliasConfig", "selector.match", Form::LinkSelector, "its MAC address matches no link"),
+    ("LinkAliasConfig", "selector.match", Form::LinkSelector, "its MAC address matches no link", EachValue(LOSES_LINK)),
     // network/address_config.go skips the address.
-    (MAIN, "machine.network.interfaces.vlans.addresses", Form::Prefix, NO_ADDRESS),
-    (MAIN, "machine.network.interfaces.vlans.cidr", Form::Prefix, NO_ADDRESS),
+    (MAIN, "machine.network.interfaces.vlans.addresses", Form::Prefix, NO_ADDRESS, EachValue(LOSES_ADDRESS)),
+    (MAIN, "machine.network.interfaces.vlans.cidr", Form::Prefix, NO_ADDRESS, EachValue(LOSES_ADDRESS)),
     // network/etcfile.go writes these into /etc/hosts and /etc/resolv.conf as they are.
-    (MAIN, "machine.network.extraHostEntries.ip", Form::Address, "the names of that entry do not resolve"),
-    (MAIN, "machine.network.extraHostEntries.aliases", Form::Names, NO_HOST),
-    ("StaticHostConfig", "hostnames", Form::Names, NO_HOST),
-    (MAIN, "machine.network.searchDomains", Form::Names, NO_SEARCH),
-    ("ResolverConfig", "searchDomains.domains", Form::Names, NO_SEARCH),
+    (MAIN, "machine.network.extraHostEntries.ip", Form::Address, "the names of that entry do not resolve", Harmless),
+    (MAIN, "machine.network.extraHostEntries.aliases", Form::Names, NO_HOST, Harmless),
+    ("StaticHostConfig", "hostnames", Form::Names, NO_HOST, Harmless),
+    (MAIN, "machine.network.searchDomains", Form::Names, NO_SEARCH, Harmless),
+    ("ResolverConfig", "searchDomains.domains", Form::Names, NO_SEARCH, Harmless),
     // k8s/kubelet_config.go passes the list to the kubelet instead of the default, and the kubelet
     // drops the entry.
-    (MAIN, "machine.kubelet.clusterDNS", Form::Address, NO_SERVICES),
-    ("KubeletConfig", "clusterDNS", Form::Address, NO_SERVICES),
+    (MAIN, "machine.kubelet.clusterDNS", Form::Address, NO_SERVICES, WholeList(BREAKS_DNS)),
+    ("KubeletConfig", "clusterDNS", Form::Address, NO_SERVICES, WholeList(BREAKS_DNS)),
     // v1alpha1/v1alpha1_provider.go reads an unknown provider as "none", so nothing is encrypted.
-    (MAIN, "machine.systemDiskEncryption.state.provider", Form::Provider, NO_ENCRYPTION),
-    (MAIN, "machine.systemDiskEncryption.ephemeral.provider", Form::Provider, NO_ENCRYPTION),
+    (MAIN, "machine.systemDiskEncryption.state.provider", Form::Provider, NO_ENCRYPTION, EachValue(PLAIN_STATE)),
+    (MAIN, "machine.systemDiskEncryption.ephemeral.provider", Form::Provider, NO_ENCRYPTION, EachValue(PLAIN_EPHEMERAL)),
     // Go's pools of certificates skip all text that is not PEM.
-    (MAIN, "machine.registries.config.*.tls.ca", Form::EncodedPem, "does not trust, so pulls from that registry may fail"),
-    ("TrustedRootsConfig", "certificates", Form::Pem, "does not add to its trusted CAs"),
+    (MAIN, "machine.registries.config.*.tls.ca", Form::EncodedPem, "does not trust, so pulls from that registry may fail", Harmless),
+    ("TrustedRootsConfig", "certificates", Form::Pem, "does not add to its trusted CAs", Harmless),
     // internal/pkg/ntp/ntp.go takes any other text for the name of a server.
-    ("TimeSyncConfig", "ptp.devices", Form::Device, NO_TIME),
+    ("TimeSyncConfig", "ptp.devices", Form::Device, NO_TIME, WholeList(STOPS_CLOCK)),
 ];
 
 // The effects. Each completes the sentence "… has a value that Talos accepts, but …".
@@ -71,6 +72,38 @@ const NO_SERVICES: &str =
     "the kubelet drops it, and the list replaces the default, so Pods may not resolve Services";
 const NO_ENCRYPTION: &str =
     "a new partition is then not encrypted, and an encrypted one is not unlocked";
+
+// The harms. Each follows the name of the setting.
+const OTHER_RESOLVERS: &str = "has no usable entry, so the machine would ask other name servers";
+const STOPS_CLOCK: &str = "has no usable entry, so the clock would not sync";
+const BREAKS_DNS: &str = "has no usable entry, so Pods would not resolve Services";
+const LOSES_LINK: &str =
+    "has a MAC address that matches no link, so the link would lack its settings";
+const LOSES_ADDRESS: &str = "has an address that Talos skips, so the VLAN would lack it";
+const PLAIN_STATE: &str = "is unknown to Talos, so STATE would not be encrypted";
+const PLAIN_EPHEMERAL: &str = "is unknown to Talos, so EPHEMERAL would not be encrypted";
+
+/// When an unusable value does harm, with a description of that harm. See [`super::harmful`].
+#[derive(Clone, Copy)]
+pub(super) enum Danger {
+    /// Only the name or the CA in the value does not work, and its clients report that.
+    Harmless,
+    /// Talos skips the value, so a list works as long as it has a usable entry.
+    WholeList(&'static str),
+    /// Every unusable value does harm.
+    EachValue(&'static str),
+}
+
+/// A setting with values that cannot be used. There is no `Debug`, because they may be secret.
+pub(super) struct UnusableSetting<'a> {
+    /// The name of the setting, as the annotation `allow-unknown` lists it.
+    pub(super) name: String,
+    pub(super) values: Vec<&'a str>,
+    pub(super) has_usable_value: bool,
+    pub(super) wanted: &'static str,
+    pub(super) danger: Danger,
+    effect: &'static str,
+}
 
 /// Describes a value that cannot be used. It quotes neither the value nor any map key, because they
 /// may be secret.
@@ -104,32 +137,72 @@ pub fn may_be_in(patch: &str) -> bool {
         .any(|(_, path, ..)| path.split('.').all(|key| key == "*" || patch.contains(key)))
 }
 
-/// Returns the values of a configuration that cannot be used.
-pub fn values(config: &Config) -> Vec<Ignored> {
+/// Returns the values of a configuration that cannot be used, except in the `allowed` settings.
+pub fn values(config: &Config, allowed: &Allowed) -> Vec<Ignored> {
     let mut ignored = Vec::new();
+    for setting in unusable_settings(config, allowed) {
+        ignored.extend(setting.values.iter().map(|value| Ignored {
+            setting: setting.name.clone(),
+            wanted: setting.wanted,
+            effect: setting.effect,
+            has_variable: has_variable(value),
+        }));
+    }
+    ignored
+}
+
+/// Returns the settings that have a value that cannot be used, except for the `allowed` settings.
+pub(super) fn unusable_settings<'a>(
+    config: &'a Config,
+    allowed: &Allowed,
+) -> Vec<UnusableSetting<'a>> {
+    let mut settings = Vec::new();
     for document in config.documents() {
-        for (kind, path, form, effect) in SETTINGS {
+        for (kind, path, form, effect, danger) in SETTINGS {
             if kind != document.kind() {
                 continue;
             }
             let form = form.in_document(document.value());
             let keys: Vec<&str> = path.split('.').collect();
-            let wrong = texts_at(document.value(), &keys)
+            let (usable, values): (Vec<_>, Vec<_>) = texts_at(document.value(), &keys)
                 .into_iter()
-                .filter(|text| !form.allows(text));
-            ignored.extend(wrong.map(|text| Ignored {
-                setting: if kind == MAIN {
-                    path.to_owned()
-                } else {
-                    format!("{kind}.{path}")
-                },
-                wanted: form.describe(),
-                effect,
-                has_variable: text.contains("${"),
-            }));
+                .partition(|text| form.allows(text));
+            if values.is_empty() {
+                continue;
+            }
+            let name = if kind == MAIN {
+                path.to_owned()
+            } else {
+                format!("{kind}.{path}")
+            };
+            let is_unused = is_time_sync_off(document.value(), path);
+            if !allowed.has(&name) {
+                settings.push(UnusableSetting {
+                    name,
+                    values,
+                    has_usable_value: !usable.is_empty(),
+                    wanted: form.describe(),
+                    danger: if is_unused { Harmless } else { danger },
+                    effect,
+                });
+            }
         }
     }
-    ignored
+    settings
+}
+
+/// Whether the setting at `path` lists time sources that its document switches off.
+fn is_time_sync_off(document: &Value, path: &str) -> bool {
+    match path {
+        "machine.time.servers" => document["machine"]["time"]["disabled"] == true,
+        "ntp.servers" | "ptp.devices" => document["enabled"] == false,
+        _ => false,
+    }
+}
+
+/// Whether a value has a `${…}`, which a tool such as Flux may still replace.
+pub(super) fn has_variable(value: &str) -> bool {
+    value.contains("${")
 }
 
 /// Returns the strings at the path `keys` below `value`. A field with an empty string counts as
@@ -369,7 +442,7 @@ mod tests {
             }
             text.push_str(&document.to_string());
             assert!(may_be_in(&text), "{text}");
-            let found = values(&Config::parse(&text).expect(&text));
+            let found = values(&Config::parse(&text).expect(&text), &Allowed::default());
             assert_eq!(found.len(), 1, "{text}");
             assert!(found[0].setting.ends_with(path), "{text}");
             // The API server may cut a warning after 256 characters.
@@ -388,7 +461,7 @@ mod tests {
             ("{apiVersion: v1alpha1, kind: TimeSyncConfig, ntp: {servers: ['ntp.lan:4460'], useNTS: true}}", ""),
         ];
         for (text, want) in rows {
-            let found = values(&Config::parse(text).expect(text));
+            let found = values(&Config::parse(text).expect(text), &Allowed::default());
             let warning = found.first().map(Ignored::to_string).unwrap_or_default();
             assert!(warning.contains(want), "{text}: {warning}");
             assert_eq!(warning.is_empty(), want.is_empty(), "{text}");
@@ -399,7 +472,11 @@ mod tests {
     fn the_defaults_of_talos_have_no_such_value() {
         for contract in CONTRACTS {
             let config = sample(contract, true).expect("a sample");
-            assert_eq!(values(&config), Vec::new(), "{contract}");
+            assert_eq!(
+                values(&config, &Allowed::default()),
+                Vec::new(),
+                "{contract}"
+            );
         }
     }
 }

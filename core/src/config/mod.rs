@@ -10,6 +10,7 @@ pub mod content;
 pub mod encryption;
 pub mod etcd_quota;
 pub mod fleet;
+mod harmful;
 pub mod ignored;
 pub mod image;
 pub mod install_settings;

@@ -12,13 +12,14 @@ use super::table::{self, CONTRACT, Fate, TABLE};
 use crate::MachineExt as _;
 use crate::common::text::listed;
 use crate::common::version::Minor;
+use crate::config::patch_text::contract_of;
 use crate::config::target::includes;
 use crate::config::{assessment, sections};
 use crate::last_change::LastChange;
 use ichor_crds::{MachineRole, MachineTarget, TalosCluster, TalosConfigPatch, TalosMachine};
 use ichor_machineconfig::{
     Concealed, Config, Effect, Input, Patch, RankedPatch, RenderError, Running, Secrets, Weight,
-    findings, render,
+    findings, merge_conflicts, render,
 };
 use kube::ResourceExt as _;
 use serde_json::json;
@@ -310,6 +311,21 @@ impl Prover {
         if let Some(problem) = new_problem(&before, &after) {
             return Err(format!("under contract {CONTRACT}, {problem}. {BY_HAND}"));
         }
+        // Talos merges the kubelet's credential providers in the main document, but replaces them
+        // in their new document. Admission would refuse the second of two such patches.
+        let [old_conflicts, new_conflicts] = [false, true].map(|is_after| {
+            let contract = contract_of(&self.clusters[usize::from(is_after)].spec);
+            let patches = ranked(machine, pairs, is_after);
+            merge_conflicts(contract, machine.is_control_plane(), &patches)
+        });
+        if let Some(conflict) = new_conflicts
+            .iter()
+            .find(|conflict| !conflict.is_among(&old_conflicts))
+        {
+            return Err(format!(
+                "under contract {CONTRACT}, {conflict}. To migrate, first move these settings into one patch"
+            ));
+        }
         let [old, new] = [&before, &after].map(settings);
         let mut changed = differing_names(&old, &new);
         // Only real machines get a patch that keeps a host name derived from the address. An
@@ -376,7 +392,26 @@ impl Prover {
         pairs: &[&Pair],
         is_after: bool,
     ) -> Result<Config, RenderError> {
-        let patches = pairs.iter().filter_map(|pair| {
+        render(&Input {
+            cluster: &self.clusters[usize::from(is_after)],
+            machine: &machine.spec,
+            secrets: &self.secrets,
+            running: Running {
+                kubernetes: machine.kubernetes_version(),
+                config: None,
+            },
+            volumes: &[],
+            patches: &ranked(machine, pairs, is_after),
+        })
+    }
+}
+
+/// Returns the patches of a machine in the old or the new format.
+fn ranked<'a>(machine: &TalosMachine, pairs: &[&'a Pair], is_after: bool) -> Vec<RankedPatch<'a>> {
+    pairs
+        .iter()
+        .copied()
+        .filter_map(|pair| {
             let patch = match machine.spec.role {
                 _ if !is_after => pair.before.as_ref()?,
                 Some(MachineRole::ControlPlane) => &pair.after,
@@ -388,19 +423,8 @@ impl Prover {
                 name,
                 patch,
             })
-        });
-        render(&Input {
-            cluster: &self.clusters[usize::from(is_after)],
-            machine: &machine.spec,
-            secrets: &self.secrets,
-            running: Running {
-                kubernetes: machine.kubernetes_version(),
-                config: None,
-            },
-            volumes: &[],
-            patches: &patches.collect::<Vec<_>>(),
         })
-    }
+        .collect()
 }
 
 /// Returns the refusal for a changed setting that the new format cannot express.

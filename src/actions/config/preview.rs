@@ -130,7 +130,8 @@ impl ClusterObjects {
         for machine in machines {
             let (before, mut after) = (self.objects(machine), changed.objects(machine));
             let mut is_broken = false;
-            while let Err(error) = after.render_first(&Secrets::placeholders("unknown"))
+            while let Err(error) =
+                after.render_first_despite_harm(&Secrets::placeholders("unknown"))
                 && let ConfigurationError::Patch { name, .. }
                 | ConfigurationError::Render(RenderError::Patch { name, .. }) = &error
                 && let Some(at) = after.patches.iter().position(|it| it.name_any() == *name)
@@ -240,7 +241,9 @@ fn compare(
         after.render(None, &secrets)?,
     );
     let verdict = fleet.judge(&after.machine, &old, &new, Weight::Dependent);
-    if let Some(refusal) = verdict.refusals.first() {
+    let stored = Fleet::new(&before.cluster, [], &before.patches, []);
+    let conflicts = fleet.added_merge_conflicts(&stored, [&before.machine, &after.machine]);
+    if let Some(refusal) = conflicts.first().or(verdict.refusals.first()) {
         return Err(ConfigurationError::Unusable(refusal.clone()));
     }
     let patches = before.patches.iter().chain(&after.patches);

@@ -214,6 +214,7 @@ async fn restore_directly(args: &RestoreArgs, location: Location) -> Result<Outc
     dialogue.screen.print(&operation::about(&plan))?;
     let mut warnings = Box::pin(recovery.data_loss()).await;
     warnings.extend_from_slice(&recovery.unchecked);
+    warnings.extend_from_slice(&recovery.harms);
     if recovery.snapshot.encryption_keys().is_none() {
         warnings.push(KEYS_UNCHECKED.to_owned());
     }

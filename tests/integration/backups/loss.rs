@@ -27,8 +27,10 @@ async fn a_cluster_that_manages_itself_returns_on_a_new_machine_and_its_old_obje
     let mut controller = Controller::start(&plane, &options).await?;
     let time = "machine: {time: {servers: [old.example.com]}}";
     let password = "machine: {registries: {config: {r.example.com: {auth: {username: puller, password: correct-horse}}}}}";
+    // A harmful value that the machines run stops neither the adoption, nor an edit, nor the restore.
+    let harmful = "machine: {kubelet: {clusterDNS: ['10.96.0']}}";
     let machines = ["own-cp", "own-worker"]
-        .map(|name| ExistingMachine::new(name, "v1.13", "v1.13.9", &[time, password]));
+        .map(|name| ExistingMachine::new(name, "v1.13", "v1.13.9", &[time, password, harmful]));
     let mut cluster = ExistingCluster::start(&plane, "own", &machines).await?;
     cluster.fleet.set_etcd_data("own", plane.etcd())?;
     let (kubectl, [broken, worker]) = (
@@ -125,7 +127,12 @@ async fn a_cluster_that_manages_itself_returns_on_a_new_machine_and_its_old_obje
     check_output(
         &desk.sh(&commands, "").await?,
         3,
-        &["own-cp at", "(new)", "nothing was changed"],
+        &[
+            "own-cp at",
+            "(new)",
+            "gets a harmful value",
+            "nothing was changed",
+        ],
     )?;
     ensure!(new.in_maintenance() && new.calls_of("ApplyConfiguration").is_empty());
 

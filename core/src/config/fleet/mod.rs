@@ -17,12 +17,12 @@ pub use verdict::Verdict;
 use crate::MachineExt as _;
 use crate::config::claims::{Usage, is_declared, is_in_spec};
 use crate::config::configuration::{ConfigurationError, Update};
-use crate::config::patch_text::for_role;
+use crate::config::patch_text::{contract_of, for_role};
 use crate::config::target::applies;
 use ichor_crds::{MachineTarget, TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage};
 use ichor_machineconfig::{
-    Allowed, Config, Input, Patch, RankedPatch, RenderError, Running, Secrets, Skipped,
-    render_noting,
+    Allowed, Config, Input, MergeConflict, Patch, RankedPatch, RenderError, Running, Secrets,
+    Skipped, merge_conflicts, render_noting,
 };
 use kube::ResourceExt;
 use std::borrow::Cow;
@@ -313,25 +313,16 @@ impl<'a> Fleet<'a> {
         machine: &TalosMachine,
         convert: fn(&Patch) -> Option<Patch>,
     ) -> Option<Result<(Config, Vec<Skipped>), RenderError>> {
-        let entries: Vec<_> = self.patches_of(machine).collect();
-        let bytes: usize = entries.iter().map(|entry| entry.text().len()).sum();
+        let bytes: usize = self
+            .patches_of(machine)
+            .map(|entry| entry.text().len())
+            .sum();
         self.spend_budget(BASE_RENDER_COST + bytes)?;
-        let converted: Vec<_> = entries
-            .into_iter()
-            .filter_map(|entry| {
-                let parsed = entry
-                    .parsed
-                    .get_or_init(|| Patch::parse_allowing(entry.text(), &Allowed::all()).ok());
-                let spec = &entry.object.spec;
-                let patch = for_role(spec, parsed.as_ref()?, machine.is_control_plane());
-                Some((entry, convert(&patch).map_or(patch, Cow::Owned)))
-            })
+        let converted: Vec<_> = self
+            .parsed_patches_of(machine)
+            .map(|(entry, patch)| (entry, convert(&patch).map_or(patch, Cow::Owned)))
             .collect();
-        let patches = converted.iter().map(|(entry, patch)| RankedPatch {
-            priority: entry.object.spec.priority,
-            name: entry.name(),
-            patch,
-        });
+        let patches = converted.iter().map(|(entry, patch)| entry.ranked(patch));
         let volumes = self
             .storages_of(machine)
             .flat_map(|storage| &storage.spec.volumes);
@@ -346,6 +337,32 @@ impl<'a> Fleet<'a> {
             volumes: &volumes.collect::<Vec<_>>(),
             patches: &patches.collect::<Vec<_>>(),
         }))
+    }
+
+    /// Returns the settings of a machine for which Ichor merges its patches differently than Talos.
+    fn merge_conflicts(&self, machine: &TalosMachine) -> Vec<MergeConflict> {
+        let parsed: Vec<_> = self.parsed_patches_of(machine).collect();
+        let patches: Vec<_> = parsed
+            .iter()
+            .map(|(entry, patch)| entry.ranked(patch))
+            .collect();
+        let contract = contract_of(&self.cluster.spec);
+        merge_conflicts(contract, machine.is_control_plane(), &patches)
+    }
+
+    /// Returns the patches of a machine as its role gets them, without those that cannot be parsed.
+    fn parsed_patches_of(
+        &self,
+        machine: &TalosMachine,
+    ) -> impl Iterator<Item = (&LazyPatch<'a>, Cow<'_, Patch>)> {
+        self.patches_of(machine).filter_map(move |entry| {
+            let parsed = entry
+                .parsed
+                .get_or_init(|| Patch::parse_allowing(entry.text(), &Allowed::all()).ok());
+            let spec = &entry.object.spec;
+            let patch = for_role(spec, parsed.as_ref()?, machine.is_control_plane());
+            Some((entry, patch))
+        })
     }
 
     fn patches_of(&self, machine: &TalosMachine) -> impl Iterator<Item = &LazyPatch<'a>> {
@@ -386,6 +403,14 @@ impl<'a> LazyPatch<'a> {
 
     fn name(&self) -> &'a str {
         self.object.metadata.name.as_deref().unwrap_or_default()
+    }
+
+    fn ranked<'p>(&'p self, patch: &'p Patch) -> RankedPatch<'p> {
+        RankedPatch {
+            priority: self.object.spec.priority,
+            name: self.name(),
+            patch,
+        }
     }
 
     fn text(&self) -> &'a str {

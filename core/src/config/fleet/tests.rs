@@ -1,5 +1,8 @@
 //! Tests of rendered configurations among the machines of a cluster.
 
+mod harms;
+mod merges;
+
 use super::*;
 use crate::config::configuration::Objects;
 use crate::config::configuration::tests::secrets;
@@ -477,7 +480,7 @@ fn a_variable_may_stand_for_a_mirror_or_a_value_in_toml() {
 
 /// [patch-like-talos]
 #[test]
-fn a_merge_that_talos_would_not_make_warns_with_an_edit_that_ends_the_warning() {
+fn a_merge_with_the_generated_configuration_warns_with_an_edit_that_ends_the_warning() {
     let machines = machines();
     let control_planes = json!({"role": "controlplane"});
     for (kind, field, earlier, value) in [
@@ -492,25 +495,6 @@ fn a_merge_that_talos_would_not_make_warns_with_an_edit_that_ends_the_warning() 
             "configuration",
             "{jwt: []}",
             "{anonymous: {enabled: false, conditions: {$patch: delete}}}",
-        ),
-        (
-            "KubeStaticPodConfig, name: a",
-            "pod",
-            "{spec: {containers: [{name: a}]}}",
-            "{spec: {containers: [{name: a, image: b}]}}",
-        ),
-        (
-            "KubeCredentialProviderConfig",
-            "configuration",
-            "{providers: [{name: a}]}",
-            "{providers: [{name: b}]}",
-        ),
-        ("CRIBaseRuntimeSpecConfig", "overrides", "{a: 1}", "{b: 1}"),
-        (
-            "BGPInstanceConfig, name: a",
-            "advertise",
-            "[eth0]",
-            "[eth1]",
         ),
     ] {
         let document =

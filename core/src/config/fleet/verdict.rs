@@ -5,6 +5,7 @@ use super::{Fleet, LazyPatch, claims, skew};
 use crate::MachineExt as _;
 use crate::common::version::Minor;
 use crate::common::warning::{Warning, WarningKind};
+use crate::config::harmful::{self, Variables};
 use crate::config::lookup::find;
 use crate::config::patch_text::{
     allowed_by, concealed, contract_of, is_unread, typo_warning, with_file_sources,
@@ -134,6 +135,9 @@ impl Fleet<'_> {
         } else {
             refusal_weight
         };
+        for (text, is_preexisting) in self.harms(machine, before, after) {
+            verdict.add_problem(concealed.message(&text), is_preexisting, true);
+        }
         let old_findings: HashSet<_> = findings(before)
             .into_iter()
             .map(|finding| finding.text)
@@ -194,6 +198,55 @@ impl Fleet<'_> {
             }
         }
         verdict
+    }
+
+    /// Describes the harmful values in `after`, each with whether `before` has it too. A value with
+    /// a variable is left to the controller, because the objects may come from files.
+    fn harms(
+        &self,
+        machine: &TalosMachine,
+        before: &Config,
+        after: &Config,
+    ) -> Vec<(String, bool)> {
+        let check = harmful::Check::new(
+            &self.cluster.spec,
+            machine.talos_version(),
+            self.patches_of(machine).map(|patch| patch.object),
+            Variables::Pending,
+        );
+        let preexisting: HashSet<_> = check
+            .harms(before)
+            .into_iter()
+            .map(|harm| harm.identity)
+            .collect();
+        let mut harms: Vec<_> = check
+            .harms(after)
+            .into_iter()
+            .map(|harm| (harm.text, preexisting.contains(&harm.identity)))
+            .collect();
+        // The values of one list have the same text.
+        harms.dedup();
+        harms
+    }
+
+    /// Returns a refusal for each conflict between patches that the change from the fleet `old`
+    /// adds to a machine [patch-like-talos]. The rendered configurations cannot show this, because
+    /// an ignored zero changes nothing in them.
+    pub fn added_merge_conflicts(
+        &self,
+        old: &Fleet<'_>,
+        [old_machine, machine]: [&TalosMachine; 2],
+    ) -> Vec<String> {
+        let conflicts = self.merge_conflicts(machine);
+        if conflicts.is_empty() {
+            return Vec::new();
+        }
+        let preexisting = old.merge_conflicts(old_machine);
+        conflicts
+            .iter()
+            .filter(|conflict| !conflict.is_among(&preexisting))
+            .map(ToString::to_string)
+            .collect()
     }
 
     /// Returns a warning for each changed field that Ichor merges with its earlier value, where
@@ -318,6 +371,8 @@ impl Fleet<'_> {
         let mut skipped_everywhere: Option<Vec<Skipped>> = None;
         for (old_machine, machine) in machines {
             let patches: Vec<_> = self.patches_of(machine).map(LazyPatch::name).collect();
+            // After a wider target, only some of the machines had the patch before.
+            let old_patches: Vec<_> = old.patches_of(old_machine).map(LazyPatch::name).collect();
             let storages: Vec<_> = self
                 .storages_of(machine)
                 .map(|storage| &storage.metadata.name)
@@ -328,7 +383,7 @@ impl Fleet<'_> {
                 machine.kubernetes_version(),
                 machine.talos_version(),
                 routes,
-                patches,
+                [old_patches, patches],
                 storages,
             );
             if judged_groups.contains(&group) {
@@ -341,6 +396,9 @@ impl Fleet<'_> {
                 // The work budget is used up.
                 break;
             };
+            for text in self.added_merge_conflicts(old, [old_machine, machine]) {
+                verdict.refuse(text);
+            }
             match (old_render, new_render) {
                 (Ok((before, skipped_before)), Ok((after, mut skipped))) => {
                     verdict.merge(self.judge(machine, &before, &after, refusal_weight));

@@ -25,7 +25,8 @@ pub(super) fn objects(machine: &TalosMachine, patch: &str) -> Objects {
 
 /// Returns how a machine with the configuration of some objects must change for others.
 pub(super) fn between(runs: &Objects, wanted: &Objects) -> Update {
-    let current = runs.render_first(&secrets()).expect("rendered");
+    let first = runs.render_first_despite_harm(&secrets());
+    let current = first.expect("rendered").rendered;
     let current = Config::parse(current.text()).expect("a configuration");
     let update = wanted.update(&current, &secrets());
     update.expect("rendered")

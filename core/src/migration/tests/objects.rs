@@ -270,3 +270,16 @@ fn the_advice_for_oidc_passes() {
     let (_, report) = moved(&[file("all.yaml", &advised)], &options(&[]));
     assert_eq!((report.refusals, report.obstacles), (vec![], vec![]));
 }
+
+#[test]
+fn patches_that_admission_would_refuse_to_merge_are_not_migrated() {
+    let [a, b] = ["a", "b"].map(|name| {
+        format!(
+            "machine: {{kubelet: {{credentialProviderConfig: {{providers: [{{name: {name}}}]}}}}}}"
+        )
+    });
+    let files = [file("all.yaml", &cluster_file("v1.13", &[&a, &b]))];
+    let (_, report) = moved(&files, &options(&[]));
+    let refusal = report.refusals.concat();
+    assert!(refusal.contains("into one patch"), "{refusal}");
+}

@@ -151,9 +151,9 @@ fn plan_successor(
         is_sent: false,
     };
     let objects = with_new_targets(objects, std::slice::from_ref(&succession)).objects(&machine);
-    let (rendered, claims) = objects.render_first_with_claims(secrets)?;
-    check_installer(&machine, &rendered)?;
-    if let Some(moved) = moves_to(address.ip(), &claims) {
+    let first = objects.render_first_despite_harm(secrets)?;
+    check_installer(&machine, &first.rendered)?;
+    if let Some(moved) = moves_to(address.ip(), &first.claims) {
         machine.spec.endpoint = Some(moved.to_string());
     }
     let installation = Installation::of(&objects, &approval.disk, Vec::new())?;

@@ -94,6 +94,8 @@ pub struct Recovery {
     pub has_begun: bool,
     /// Warnings about checks that could not be made. The user has to confirm them.
     pub unchecked: Vec<String>,
+    /// Warnings about harmful values that the new machines get.
+    pub harms: Vec<String>,
     /// What the restore wipes; `None` if an earlier run has begun it.
     wipe: Option<Wipe>,
     folder: StateFolder,
@@ -165,6 +167,7 @@ impl Recovery {
         let mut candidates = Vec::new();
         let mut wipe = None;
         let mut unchecked = Vec::new();
+        let mut harms = Vec::new();
         let state = if let Some(state) = earlier {
             state
         } else {
@@ -177,6 +180,7 @@ impl Recovery {
             .await?;
             wipe = Some(found.wipe);
             unchecked = found.unchecked;
+            harms = found.harms;
             let successions;
             (successions, candidates) = found.newcomers.into_iter().unzip();
             // The operation is never stored in an API server, and refers to no TalosEtcdBackup.
@@ -201,6 +205,7 @@ impl Recovery {
             candidates,
             has_begun,
             unchecked,
+            harms,
             wipe,
             folder,
             state,
@@ -388,9 +393,10 @@ impl Recovery {
                 .as_ref()
                 .zip(machine)
                 .context("the objects of the first run are missing")?;
-            let (rendered, _) = with_new_targets(objects, &self.state.successions)
+            let rendered = with_new_targets(objects, &self.state.successions)
                 .objects(machine)
-                .render_first_with_claims(&self.saved.secrets)?;
+                .render_first_despite_harm(&self.saved.secrets)?
+                .rendered;
             let pin = machine
                 .spec
                 .maintenance_fingerprint

@@ -16,6 +16,7 @@ use ichor_core::backup::{KEYS_NOT_RUNNING, RecordedKeys};
 use ichor_core::cluster::vip;
 use ichor_core::cluster::volumes::Wipe;
 use ichor_core::common::text::host_of;
+use ichor_core::config::configuration::{ConfigurationError, First};
 use ichor_core::config::encryption::{self, COMPLETE_BUNDLE, lacking};
 use ichor_core::machines::{addresses, is_same, node_of};
 use ichor_crds::{MachineIdentity, MachineRole, NodeAddress, TalosCluster, TalosMachine};
@@ -38,6 +39,8 @@ pub(super) struct Survey {
     pub wipe: Wipe,
     /// Warnings about machines whose CA could not be checked.
     pub unchecked: Vec<String>,
+    /// Warnings about harmful values that the new machines get.
+    pub harms: Vec<String>,
 }
 
 /// A machine that accepts the certificate of the cluster.
@@ -195,6 +198,7 @@ pub(super) async fn survey(
             .iter()
             .map(|(_, candidate)| candidate.machine.clone()),
     );
+    let mut harms = Vec::new();
     if let Some(objects) = &saved.objects {
         let successions: Vec<_> = newcomers
             .iter()
@@ -203,9 +207,10 @@ pub(super) async fn survey(
         let planned = with_new_targets(objects, &successions);
         let (remaining, added) = machines.split_at_mut(members.len());
         for machine in added {
-            let (rendered, _) = planned
+            let First { rendered, harm, .. } = planned
                 .objects(machine)
-                .render_first_with_claims(&saved.secrets)?;
+                .render_first_despite_harm(&saved.secrets)?;
+            harms.extend(harm.map(|harm| harm_warning(machine, harm)));
             check_keys(&Config::parse(rendered.text())?, remaining, snapshot_keys)?;
             set_status_from_configuration(machine, Some(rendered.text()));
         }
@@ -220,11 +225,25 @@ pub(super) async fn survey(
         newcomers,
         wipe,
         unchecked,
+        harms,
         gone: unmatched_control_planes
             .iter()
             .map(TalosMachine::name_any)
             .collect(),
     })
+}
+
+/// Describes a harmful value that a new machine gets. A restore must not depend on an edit of a
+/// patch, because the patches are in the snapshot.
+fn harm_warning(machine: &TalosMachine, harm: ConfigurationError) -> String {
+    let problem = match harm {
+        ConfigurationError::Patch { name, reason } => format!("TalosConfigPatch {name}: {reason}"),
+        other => other.to_string(),
+    };
+    format!(
+        "{} gets a harmful value from the snapshot. Correct it after the restore. {problem}",
+        machine.label()
+    )
 }
 
 /// Reads the workers whose addresses the user has given, and adds them to `workers`. Each replaces

@@ -8,18 +8,20 @@ use ichor_core::common::warning::{Warning, WarningKind};
 use ichor_core::config::configuration::install_image;
 use ichor_core::config::ignored;
 use ichor_core::config::image::has_other_schematic;
+use ichor_core::config::patch_text::allowed;
 use ichor_core::config::target::applies;
 use ichor_crds::{MachineRole, TalosConfigPatchSpec, TalosMachine};
 use ichor_machineconfig::{Allowed, CONTRACTS, Config, Patch, sample};
 
 /// Warns about values that Talos accepts but cannot use. The warning names the first such setting,
-/// and counts the others.
+/// and counts the others. A new value that does harm is refused with the rendered configurations.
 pub(super) fn value(snapshot: &Snapshot) -> Option<Warning> {
     let spec = snapshot.findings.source.spec(&snapshot.facts)?;
     if !ignored::may_be_in(&spec.patch) {
         return None;
     }
-    let mut values = ignored::values(&apply_to_sample(snapshot, spec)?);
+    let allowed = allowed(&snapshot.facts.annotations);
+    let mut values = ignored::values(&apply_to_sample(snapshot, spec)?, &allowed);
     // Values with an unexpanded variable come last. The offline check of files drops warnings of
     // the kind `Variable`, so a real mistake would be lost if such a value came first.
     values.sort_by_key(|value| value.has_variable);

@@ -421,10 +421,11 @@ async fn an_installer_that_is_not_published_causes_a_warning() {
 async fn an_ignored_value_causes_a_warning_that_does_not_repeat_it() {
     let ignored = "machine.network.nameservers has a value that Talos accepts";
     let servers = |list: &str| format!("machine: {{network: {{nameservers: [{list}]}}}}");
-    let operation = "[{op: add, path: /machine/network, value: {nameservers: [sentinel]}}]";
+    let operation =
+        "[{op: add, path: /machine/network, value: {nameservers: [sentinel, 192.0.2.53]}}]";
     for (text, online, is_warned_offline) in [
         (servers("192.0.2.53"), "", false),
-        (servers("sentinel"), ignored, true),
+        (servers("sentinel, 192.0.2.53"), ignored, true),
         (servers("'${sentinel}'"), ignored, false),
         (servers("'${DNS}', sentinel"), "(and 1 more)", true),
         (operation.to_owned(), ignored, true),
@@ -444,7 +445,7 @@ async fn an_ignored_value_causes_a_warning_that_does_not_repeat_it() {
         assert_eq!(offline.contains(ignored), is_warned_offline, "{text}");
     }
     let early = [("/spec/clusterRef/name", json!("later"))];
-    let early = with(patch(&servers("192.168.1")), &early);
+    let early = with(patch(&servers("192.168.1, 192.0.2.53")), &early);
     create(Stub::default(), &early).await.check_warning(ignored);
 }
 

@@ -353,3 +353,43 @@ async fn a_patch_for_listed_machines_must_fit_their_roles() {
         create(stub("v1.14", &stored), &new).await.check(want);
     }
 }
+
+/// The rules are tested in `core`. This tests which requests they refuse.
+#[tokio::test]
+async fn a_harmful_value_or_a_wrong_merge_is_refused_only_if_it_is_new() {
+    let run_as = |uid: u32| {
+        let fields = format!("name: web, image: example.com/web, runAs: {{uid: {uid}}}");
+        document("ContainerConfig", &fields)
+    };
+    let no_dns = document("KubeletConfig", "clusterDNS: ['10.96.0']");
+    let conflict = "a and b both set runAs";
+    for (earlier, name, text, want) in [
+        (patch("a", &run_as(5)), "b", no_dns, "has no usable entry"),
+        (patch("a", &run_as(1000)), "b", run_as(0), conflict),
+        (patch("b", &run_as(0)), "a", run_as(1000), conflict),
+    ] {
+        for machines in [&control_planes()[..], &[]] {
+            let all = [machines, std::slice::from_ref(&earlier)].concat();
+            let new = patch(name, &text);
+            create(stub("v1.14", &all), &new).await.check(want);
+
+            let label = json!({"ichor.maesh.dev/adopted": "prod"});
+            let adopted = with(new.clone(), &[("/metadata/labels", label)]);
+            create(stub("v1.14", &all), &adopted)
+                .await
+                .check_warning(want);
+
+            let edited = patch(name, &format!("# why\n{text}"));
+            update(stub("v1.14", &all), &new, &edited).await.check("");
+        }
+    }
+}
+
+#[tokio::test]
+async fn the_approval_of_a_machine_warns_about_a_stored_harmful_value() {
+    let luks = "machine: {systemDiskEncryption: {ephemeral: {provider: luks, keys: [{slot: 0, nodeID: {}}]}}}";
+    let stored = [patch("luks", luks)];
+    create(stub("v1.13", &stored), &worker("10.5.0.27/24", &json!([])))
+        .await
+        .check_warning("EPHEMERAL would not be encrypted");
+}
