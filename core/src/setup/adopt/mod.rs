@@ -15,7 +15,7 @@ mod own;
 mod patches;
 mod remedies;
 mod render;
-mod secrecy;
+pub mod secrecy;
 mod sizes;
 mod specs;
 #[cfg(test)]

@@ -3,7 +3,7 @@
 
 use super::patches::{self, Derived, Roles};
 use super::render::Renderer;
-use super::secrecy::{self, SecretText};
+use super::secrecy::{self, Reason, SecretText};
 use super::topics::{self, Reach};
 use super::{Input, Member};
 use crate::config::configuration::Objects;
@@ -144,12 +144,11 @@ impl FileConverter<'_> {
             ));
         }
         // talhelper substitutes variables in patches, so its users write `$patch` as `$$patch`.
+        let (text, reason) = self.text_to_store(file.text.replace("$$patch", "$patch"))?;
         let file = &OwnFile {
-            text: file.text.replace("$$patch", "$patch"),
+            text,
             path: file.path.clone(),
         };
-        let patch = Patch::parse(&file.text).map_err(|error| error.without_names())?;
-        let reason = secrecy::reason_for_file(&file.text, &patch, contract_of(&self.cluster.spec));
         let is_secret = reason.is_some();
         let mut matched = Vec::new();
         let mut settings = HashSet::<Setting>::new();
@@ -230,6 +229,27 @@ impl FileConverter<'_> {
             }
         });
         Ok(kept.collect())
+    }
+
+    /// Returns the text to store for a file, and why it must go into a Secret, if it must.
+    ///
+    /// Some settings are not allowed in a Secret. If only comments are in doubt, a file with such a
+    /// setting stays inline and loses these comments, so that it is not left out.
+    fn text_to_store(&self, text: String) -> Result<(String, Option<Reason>), String> {
+        let contract = contract_of(&self.cluster.spec);
+        let patch = Patch::parse(&text).map_err(|error| error.without_names())?;
+        let reason = secrecy::reason_for_file(&text, &patch, contract);
+        if matches!(reason, Some(Reason::Comment(_)))
+            && let Some(candidate) = self.candidates.first()
+            && let Some(plain) = secrecy::without_doubtful_comments(&text)
+        {
+            let trial =
+                patches::trial_patch(self.cluster, &candidate.objects.machine, text.clone());
+            if !secrecy::fits_in_secret(&trial.spec, contract) {
+                return Ok((plain, None));
+            }
+        }
+        Ok((text, reason))
     }
 }
 

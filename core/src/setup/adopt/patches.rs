@@ -1,7 +1,7 @@
 //! Groups the settings of adopted machines into patches. Each setting is written once: for the
 //! cluster, for a role, for a list of machines, or in the patch of one machine.
 
-use super::secrecy::{Reason, SecretText};
+use super::secrecy::{Credential, Reason, SecretText};
 use super::topics::{self, DELETIONS, LINKS, Reach, Topic};
 use super::{Described, Input};
 use ichor_crds::{
@@ -276,9 +276,12 @@ impl PatchBuilder<'_> {
             .collect();
         let text = patch_text(&settings);
         let secrecy = settings.iter().find_map(Setting::secrecy);
-        let secret = secrecy.map(|secrecy| SecretText {
+        let reason = secrecy
+            .map(Reason::Setting)
+            .or_else(|| Credential::first_in(&text).map(Reason::Credential));
+        let secret = reason.map(|reason| SecretText {
             text: text.clone(),
-            reason: Reason::Setting(secrecy),
+            reason,
         });
         let priority = (self.first_priority + key.level).min(PRIORITY_MAX);
         let text = secret.is_none().then_some(text);

@@ -1,7 +1,20 @@
-//! Decides whether the text of an adopted patch must be stored in a Secret, and why
-//! [never-show-secrets]. In case of doubt, the text goes into a Secret.
+//! Decides whether the text of a patch must be stored in a Secret, and why [never-show-secrets].
+//!
+//! Every command keeps a text with a [`Credential`] out of objects and out of Git. An adoption has
+//! a wider rule, because nobody has read the texts that it takes from machines: in case of doubt,
+//! the text goes into a Secret.
 
-use ichor_machineconfig::{Concealed, Patch, Secrecy, Setting, derive, sample};
+mod credential;
+
+pub use credential::{
+    Credential, CredentialKind, has_encoded_key, has_private_key, is_placeholder,
+};
+
+use ichor_crds::{PatchSecretRef, TalosConfigPatchSpec};
+use ichor_machineconfig::{
+    Allowed, Circumstances, Concealed, Patch, Secrecy, Setting, derive, sample,
+};
+use serde_json::Value;
 use std::fmt;
 
 /// Words that only resemble the name of a credential.
@@ -33,6 +46,8 @@ pub struct SecretText {
 pub enum Reason {
     /// A setting may be secret.
     Setting(Secrecy),
+    /// The text has a credential in a setting that is usually harmless.
+    Credential(CredentialKind),
     /// A comment in the file looks like a credential. The value is its line number, starting at 1.
     Comment(usize),
     /// The file applies only on top of other files, so its settings could not be checked.
@@ -43,6 +58,7 @@ impl fmt::Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Setting(secrecy) => secrecy.fmt(f),
+            Self::Credential(kind) => write!(f, "it has {kind}"),
             Self::Comment(line) => write!(f, "the comment in line {line} looks like a credential"),
             Self::Unknown => {
                 f.write_str("it cannot be searched for credentials without earlier files")
@@ -65,15 +81,59 @@ pub(super) fn reason_for_file(text: &str, patch: &Patch, contract: &str) -> Opti
         .iter()
         .find_map(Setting::secrecy_in_file)
         .map(Reason::Setting)
+        .or_else(|| Credential::first_in(text).map(Reason::Credential))
         .or_else(|| reason_for_comments(text))
 }
 
+/// Whether a patch still works if its text moves into a Secret. A patch from a Secret may not set a
+/// host name or access to the Talos API. `contract` is that of the cluster.
+pub fn fits_in_secret(spec: &TalosConfigPatchSpec, contract: &str) -> bool {
+    let contract = spec.contract.as_deref().unwrap_or(contract);
+    let in_secret = TalosConfigPatchSpec {
+        secret_ref: Some(PatchSecretRef::new("")),
+        ..spec.clone()
+    };
+    let patch = Patch::parse_allowing(&spec.patch, &Allowed::all()).ok();
+    let Some(Ok(trial)) = patch.and_then(|patch| patch.try_on_sample(contract, true)) else {
+        // The patch applies only on top of other patches, so its words must decide.
+        return !["hostname", "TalosAPIAccess"]
+            .iter()
+            .any(|word| spec.patch.contains(word));
+    };
+    let forbidden = |patch| {
+        trial.forbidden(&Circumstances {
+            patch,
+            cluster: None,
+            has_hostname: false,
+            may_read_bundle: true,
+        })
+    };
+    // Only an inline patch may keep the invalid labels that it has [old-defects-may-stay].
+    forbidden(&in_secret) == forbidden(spec) && trial.node.problems(true).is_empty()
+}
+
+/// Removes the comments that look like credentials. Returns `None` if that would change a value,
+/// because such a `#` is within a text.
+pub(super) fn without_doubtful_comments(text: &str) -> Option<String> {
+    let kept: String = text
+        .lines()
+        .flat_map(|line| [before_doubtful_comment(line).unwrap_or(line), "\n"])
+        .collect();
+    let documents = |text: &str| serde_saphyr::from_multiple::<Value>(text).ok();
+    (documents(&kept)? == documents(text)?).then_some(kept)
+}
+
 fn reason_for_comments(text: &str) -> Option<Reason> {
-    let index = text.lines().position(|line| {
-        let comment = line.split_once('#');
-        comment.is_some_and(|(_, comment)| looks_like_credential(comment))
-    })?;
+    let index = text
+        .lines()
+        .position(|line| before_doubtful_comment(line).is_some())?;
     Some(Reason::Comment(index + 1))
+}
+
+/// Returns a line without its comment, if that comment looks like a credential.
+fn before_doubtful_comment(line: &str) -> Option<&str> {
+    let (before, comment) = line.split_once('#')?;
+    looks_like_credential(comment).then_some(before.trim_end())
 }
 
 /// Whether a comment contains a PEM block, a user with a password, or the name of a credential
@@ -92,8 +152,15 @@ fn looks_like_credential(comment: &str) -> bool {
         .filter_map(|separator| Some(comment.rsplit_once(separator)?.0));
     let words: Vec<&str> = comment.split_whitespace().collect();
     let mut words_from_name = words.iter().skip_while(|word| !has_name(word));
-    // The name of a credential followed by exactly one word, such as "password tiger".
-    let has_single_value = words_from_name.clone().count() == 2;
+    // The name of a credential followed by exactly one word, such as "password tiger". In "no
+    // credentials needed", that word continues the sentence.
+    let has_single_value = match words_from_name.clone().collect::<Vec<_>>().as_slice() {
+        [name, word] if name.starts_with("credential") => {
+            !word.trim_end_matches('.').chars().all(char::is_alphabetic)
+        }
+        [_, _] => true,
+        _ => false,
+    };
     let has_pem_block = comment.contains("-----begin");
     let has_assignment = before_separators
         .any(|text| has_name(text) || STEMS.iter().any(|stem| text.contains(stem)));
@@ -148,6 +215,8 @@ mod tests {
             ("# admin@example.com: hunter", Some(1)),
             ("# password correct-horse-battery", Some(1)),
             ("# needed by external-secrets", None),
+            ("# no credentials needed.", None),
+            ("# credentials admin/hunter", Some(1)),
             ("# Author: me@example.com", None),
             ("# see https://example.com/docs/auth", None),
         ] {

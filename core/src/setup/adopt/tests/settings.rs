@@ -180,6 +180,7 @@ fn a_patch_goes_into_a_secret_only_for_a_reason() {
     for (text, of_file, derived) in [
         (spread, "", ""),
         (plugin("{password: hunter2}"), "the field args may have a credential", "the field args may have a credential"),
+        ("machine: {sysctls: {db.pass: hunter2}}".to_owned(), "it has a credential in db.pass", "it has a credential in db.pass"),
         (format!("# for GPU pass-through\n{NTP}"), "", ""),
         (format!("{NTP}\n# password: hunter2"), "the comment in line 2 looks like a credential", ""),
     ] {
@@ -190,6 +191,16 @@ fn a_patch_goes_into_a_secret_only_for_a_reason() {
             assert!(plan.patches.iter().all(|patch| !patch.object.spec.patch.contains("hunter2")));
         }
     }
+}
+
+#[test]
+fn a_comment_does_not_cost_a_file_that_cannot_be_in_a_secret() {
+    let access = "machine: {features: {kubernetesTalosAPIAccess: {enabled: true, allowedRoles: ['os:reader'], allowedKubernetesNamespaces: [backup]}}}";
+    let text = format!("# For the backups.\n# Their credentials: hunter2\n{access}\n");
+    let plan = with_file(&[member(2, "v1.13", CP, &[access])], &text);
+    assert_eq!(names(&plan), ["demo-own"], "{:?}", plan.notes);
+    let want = format!("# For the backups.\n\n{access}\n");
+    assert_eq!(plan.patches[0].object.spec.patch, want);
 }
 
 #[test]
