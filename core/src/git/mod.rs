@@ -9,6 +9,7 @@ pub mod pruned;
 pub mod quiet;
 pub mod repeats;
 pub mod restored;
+pub mod source;
 #[cfg(test)]
 mod tests;
 pub mod tools;

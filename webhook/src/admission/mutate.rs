@@ -5,6 +5,8 @@ use crate::admission::git::HANDED_OVER;
 use crate::admission::stored::Stored;
 use crate::request::{AdmissionKind, DefaultValue, Facts};
 use crate::rules::common::recorded_annotations;
+use ichor_core::common::applied::LAST_APPLIED;
+use ichor_core::git::source::replaced_field;
 use json_patch::jsonptr::PointerBuf;
 use json_patch::{AddOperation, Patch, PatchOperation, RemoveOperation, ReplaceOperation};
 use serde_json::{Value, json};
@@ -18,7 +20,10 @@ pub(crate) fn patch<K: AdmissionKind>(
     object: &Stored<'_>,
     old: Option<&Stored<'_>>,
 ) -> Patch {
-    let filled = spec(object, filled);
+    let mut filled = spec(object, filled);
+    if K::KIND == "TalosConfigPatch" && facts.spec().is_some() {
+        filled.extend(old.and_then(|old| drop_replaced_source(object, old)));
+    }
     let changes = facts.spec().is_some() && !restores(object, old, &filled);
     let mut recorded = Vec::from_iter(recorded_annotations(facts, changes));
     recorded.extend(
@@ -35,6 +40,18 @@ pub(crate) fn patch<K: AdmissionKind>(
     }));
     operations.extend(filled);
     Patch(operations)
+}
+
+/// Removes `patch` or `secretRef` from a TalosConfigPatch whose file now has the other field.
+fn drop_replaced_source(object: &Stored<'_>, old: &Stored<'_>) -> Option<PatchOperation> {
+    let field = replaced_field(
+        &object.spec().ok()?,
+        &old.spec().ok()?,
+        &object.managed_fields(),
+        object.annotation(LAST_APPLIED),
+    )?;
+    let path = PointerBuf::from_tokens(["spec", field]);
+    Some(PatchOperation::Remove(RemoveOperation { path }))
 }
 
 /// Whether the defaults restore the stored spec: applying the same file again is not a new request.
