@@ -203,6 +203,9 @@ test("curl and a gRPC client call the API, with the names and codes of record 00
   const save = (fields) =>
     curl("PatchService/SavePatch", { name: "plain", cluster: "prod", text: "\ufeffmachine:\r\n  sysctls: {c.d: e}\r\n", ...fields });
   expect(save().review).not.toHaveProperty("refusal");
+  const login = save({ text: "machine: {env: {PASSWORD: hunter2}}" }).review;
+  expect(login.yaml).toContain("secretRef");
+  expect(JSON.stringify(login)).not.toContain("hunter2");
   expect(save({ role: "worker", machines: ["prod-cp-1"] }).message).toContain("another role");
   const { review } = curl("ObjectService/DeleteObject", { object: { kind: "TalosConfigPatch", name: "hidden" } });
   expect(review.diff).toContain("hidden");

@@ -242,7 +242,7 @@ test("a failing backup waits for a person, and takes a snapshot on request", asy
 
 test("a patch shows its diff, and a stale form overwrites nothing", async ({ alice: page }) => {
   const text = (value) =>
-    `machine:\n  sysctls:\n    vm.swappiness: "${value}"\n  registries:\n    config:\n      registry.example.com:\n        auth: {username: a, password: hunter2}\n`;
+    `machine:\n  sysctls:\n    vm.swappiness: "${value}"\n  registries:\n    config:\n      registry.example.com:\n        auth: {username: a, password: "\${PASSWORD}"}\n`;
   const editor = page.getByRole("textbox", { name: "Patch", exact: true });
   const write = async (value) => {
     await editor.press("ControlOrMeta+a");
@@ -260,7 +260,7 @@ test("a patch shows its diff, and a stale form overwrites nothing", async ({ ali
   await write(10);
   await press(page, "Review and save");
   await expect(page.getByLabel("Differences")).toContainText("vm.swappiness");
-  await expect(page.getByLabel("Differences")).not.toContainText("hunter2");
+  await expect(page.getByLabel("Differences")).not.toContainText("PASSWORD");
   await inspect(page, "diff");
   await page.getByLabel("Type tuning").fill("tuning");
   await save();

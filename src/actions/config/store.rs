@@ -1,8 +1,10 @@
-//! Stores a plain Talos patch as a TalosConfigPatch.
+//! Stores a plain Talos patch as a TalosConfigPatch, with a Secret if it needs one.
 
 use super::patch::copy_allow_unknown;
+use super::placement::{Placed, remove_copies};
 use crate::actions::api::error::ActionError;
 use crate::actions::api::object;
+use crate::actions::api::stored_secret::StoredSecret;
 use ichor_crds::{LocalReference, MachineTarget, TalosConfigPatch, TalosConfigPatchSpec};
 use kube::{Client, ResourceExt};
 use serde_json::Value;
@@ -22,11 +24,21 @@ pub enum StoreError {
     /// A patch of another cluster has this name.
     #[error("TalosConfigPatch {0} exists for cluster {1}; use another name")]
     OtherCluster(String, String),
-    /// The stored patch takes its text from a Secret, and the new text would be stored unprotected.
+    /// The text belongs in this Secret, but has a setting that is only allowed inline.
     #[error(
-        "TalosConfigPatch {0} takes its text from Secret {1}, and the file would be stored in the open; edit the Secret, or use another name"
+        "the text belongs in Secret {0}, but a patch from a Secret may not set a host name or access to the Talos API; move these settings into a second patch"
     )]
-    Secret(String, String),
+    NotForSecret(String),
+    /// The text belongs in this Secret, which has another purpose.
+    #[error(
+        "the text belongs in Secret {0}, which Ichor has not created, or which another patch uses; edit the Secret, or give the patch another name"
+    )]
+    ForeignSecret(String),
+    /// The text belongs in this Secret, which the named tool applies from Git.
+    #[error(
+        "the text belongs in Secret {0}, which {1} manages; edit the Secret in Git, or give the patch another name"
+    )]
+    SecretInGit(String, &'static str),
     /// The stored patch was changed or deleted after it was shown to the user.
     #[error("TalosConfigPatch {0} was changed or deleted in the meantime; run the command again")]
     Changed(String),
@@ -52,7 +64,7 @@ pub struct Wanted {
 }
 
 impl Wanted {
-    /// Builds the TalosConfigPatch. `stored` is the existing patch of the same name, if any.
+    /// Builds an inline TalosConfigPatch. `stored` is the existing patch of the same name, if any.
     pub fn object(self, stored: Option<&TalosConfigPatch>) -> Result<TalosConfigPatch, StoreError> {
         let documents: Vec<Value> = serde_saphyr::from_multiple(&self.text).unwrap_or_default();
         if documents
@@ -67,9 +79,6 @@ impl Wanted {
         {
             let other = spec.cluster_ref.name.clone();
             return Err(StoreError::OtherCluster(self.name, other));
-        }
-        if let Some(secret) = old.and_then(|spec| spec.secret_ref.as_ref()) {
-            return Err(StoreError::Secret(self.name, secret.name.clone()));
         }
         let spec = TalosConfigPatchSpec {
             cluster_ref: LocalReference::new(self.cluster),
@@ -88,8 +97,51 @@ impl Wanted {
 }
 
 /// Creates a patch, or replaces the spec of an existing patch. `shown` is the existing patch as the
-/// user has seen it. The call fails if that patch was changed or deleted since then.
+/// user has seen it. The call fails if that patch or its Secret was changed or deleted since then.
+///
+/// The Secret is written first, so that admission checks the patch with its text.
 pub async fn store_patch(
+    client: &Client,
+    placed: &Placed,
+    shown: Option<&TalosConfigPatch>,
+) -> Result<(), StoreError> {
+    let patch = placed.object();
+    let Some(secret) = placed.secret() else {
+        return write_patch(client, &patch, shown).await;
+    };
+    if placed.stored_secret.is_some() {
+        // A new text in a Secret takes effect at once, so check the patch before it is written.
+        if let Some(shown) = shown {
+            read_unchanged(client, shown).await?;
+        }
+        match object::replace(client, &secret, false).await {
+            Err(ActionError::Kube(kube::Error::Api(status))) if status.is_conflict() => {
+                return Err(StoreError::Changed(patch.name_any()));
+            }
+            replaced => replaced?,
+        };
+        return write_patch(client, &patch, shown).await;
+    }
+    let mut created = StoredSecret::planned(client, &secret, "the text of the patch");
+    created.create(&secret).await?;
+    let written = write_patch(client, &patch, shown).await;
+    // After any other error, the patch may have been stored, and then needs its Secret.
+    let is_refused = match &written {
+        Err(StoreError::Kubernetes(ActionError::Kube(kube::Error::Api(status)))) => {
+            status.code < 500
+        }
+        Err(error) => matches!(error, StoreError::Changed(_)),
+        Ok(()) => false,
+    };
+    if is_refused {
+        // The refusal is the error to report. A Secret that stays is replaced by the next attempt.
+        created.delete().await.ok();
+    }
+    written
+}
+
+/// Like [`store_patch`], but writes only the TalosConfigPatch.
+pub(super) async fn write_patch(
     client: &Client,
     patch: &TalosConfigPatch,
     shown: Option<&TalosConfigPatch>,
@@ -99,16 +151,26 @@ pub async fn store_patch(
         return Ok(());
     };
     for _ in 0..UPDATE_ATTEMPTS {
-        let is_unchanged =
-            |stored: &TalosConfigPatch| stored.uid() == shown.uid() && stored.spec == shown.spec;
-        let Some(mut stored) = object::find(client, patch).await?.filter(is_unchanged) else {
-            break;
-        };
+        let mut stored = read_unchanged(client, shown).await?;
         stored.spec = patch.spec.clone();
+        if stored.spec.secret_ref.is_some() {
+            remove_copies(&mut stored.metadata);
+        }
         match object::replace(client, &stored, false).await {
             Err(ActionError::Kube(kube::Error::Api(status))) if status.is_conflict() => {}
             replaced => return Ok(replaced.map(drop)?),
         }
     }
     Err(StoreError::Changed(patch.name_any()))
+}
+
+/// Reads a patch again. Fails if it was deleted, or no longer has the spec that was shown.
+async fn read_unchanged(
+    client: &Client,
+    shown: &TalosConfigPatch,
+) -> Result<TalosConfigPatch, StoreError> {
+    object::find(client, shown)
+        .await?
+        .filter(|stored| stored.uid() == shown.uid() && stored.spec == shown.spec)
+        .ok_or_else(|| StoreError::Changed(shown.name_any()))
 }

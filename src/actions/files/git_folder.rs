@@ -4,6 +4,7 @@ use crate::actions::api::gitops::metadata;
 use crate::actions::credentials::write_private;
 use crate::runtime::encode;
 use anyhow::{Context as _, ensure};
+use ichor_core::setup::adopt::secrecy::Credential;
 use ichor_crds::text::escape;
 use k8s_openapi::api::core::v1::Secret;
 use serde::Serialize;
@@ -21,6 +22,9 @@ const FILE_NAMES: [(&str, &str); 5] = [
     ("TalosEtcdBackup", "backups.yaml"),
 ];
 
+/// The file for objects with a credential that no Secret can hold.
+const WITHHELD_FILE: &str = "secrets/objects.yaml";
+
 /// The objects to write into a folder. The type has no `Debug`, because it holds secrets.
 pub struct GitFolder {
     /// The Secret with the secrets bundle.
@@ -35,7 +39,8 @@ pub struct GitFolder {
 
 impl GitFolder {
     /// Writes the objects into `folder`, and returns the paths of the files. The Secrets are
-    /// written to the subfolder `secrets`, which Git ignores and only the owner can read.
+    /// written to the subfolder `secrets`, which Git ignores and only the owner can read. So is
+    /// an object with a credential.
     pub fn write(&self, folder: &Path) -> anyhow::Result<Vec<PathBuf>> {
         // Only the Secret with the secrets bundle is protected against pruning by Flux and Argo CD.
         let bundle = self
@@ -47,14 +52,23 @@ impl GitFolder {
             .iter()
             .map(|secret| secret_manifest(secret, false));
         let secrets = documents(bundle.chain(others))?;
-        let gitignore = if secrets.is_empty() { "" } else { "*\n" };
+        let (withheld, public): (Vec<_>, Vec<_>) = self
+            .objects
+            .iter()
+            .partition(|object| Credential::first_in_object(object).is_some());
+        let withheld = withheld
+            .into_iter()
+            .map(|object| self.yaml_with_host_comments(object))
+            .collect::<anyhow::Result<String>>()?;
+        let has_private_files = !secrets.is_empty() || !withheld.is_empty();
+        let gitignore = if has_private_files { "*\n" } else { "" };
         let mut files = vec![
             ("secrets/.gitignore", gitignore.to_owned()),
             ("secrets/secrets.yaml", secrets),
+            (WITHHELD_FILE, withheld),
         ];
         for (kind, name) in FILE_NAMES {
-            let text = self
-                .objects
+            let text = public
                 .iter()
                 .filter(|object| object["kind"] == kind)
                 .map(|object| self.yaml_with_host_comments(object))
@@ -62,6 +76,24 @@ impl GitFolder {
             files.push((name, text));
         }
         write_without_overwriting(folder, files)
+    }
+
+    /// Returns a warning for each object that [`Self::write`] keeps out of Git.
+    pub fn warnings(&self) -> Vec<String> {
+        let describe = |object: &Value| {
+            let (field, found) = Credential::first_in_object(object)?;
+            let remedy = if field == "spec.patch" {
+                "A Secret cannot hold its host name or its access to the Talos API, so move these into a second patch, and export again"
+            } else {
+                "Replace the credential with a reference to a Secret or a ${VARIABLE}, and move the object to the other files"
+            };
+            Some(format!(
+                "{} {} has {found} in {field}, so it is in {WITHHELD_FILE}, and not in Git. {remedy}",
+                object["kind"].as_str()?,
+                object["metadata"]["name"].as_str()?
+            ))
+        };
+        self.objects.iter().filter_map(describe).collect()
     }
 
     /// Formats an object as YAML, with a comment that names the host after each machine UUID.
@@ -195,6 +227,22 @@ mod tests {
             written["metadata"]["annotations"],
             json!({"kustomize.toolkit.fluxcd.io/substitute": "disabled"})
         );
+    }
+
+    #[test]
+    fn an_object_with_a_credential_is_written_only_to_the_ignored_folder() {
+        let spec = json!({"cni": {"cilium": {"values": "etcd: {password: hunter2}"}}});
+        let content = GitFolder {
+            bundle: None,
+            secrets: Vec::new(),
+            objects: vec![json!({"kind": "TalosCluster", "metadata": {"name": "a"}, "spec": spec})],
+            hosts: BTreeMap::new(),
+        };
+        let folder = tempfile::tempdir().expect("a folder");
+        let want = ["secrets/.gitignore", WITHHELD_FILE].map(|name| folder.path().join(name));
+        assert_eq!(content.write(folder.path()).expect("files"), want);
+        let warnings = content.warnings().concat();
+        assert!(warnings.contains("spec.cni.cilium.values") && !warnings.contains("hunter2"));
     }
 
     #[test]

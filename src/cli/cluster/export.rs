@@ -52,8 +52,9 @@ pub async fn export(args: &ExportArgs) -> anyhow::Result<Outcome> {
     let cluster = find_cluster(&client, target.kube.namespace(), target.cluster.given()).await?;
     let folder = target.folder(&cluster.name_any());
     if args.for_git {
-        let files = Box::pin(for_git(&client, &cluster)).await?.write(&folder)?;
-        Screen::on_stdout().print(&describe_git_export(&files, &folder))?;
+        let content = Box::pin(for_git(&client, &cluster)).await?;
+        let files = content.write(&folder)?;
+        Screen::on_stdout().print(&describe_git_export(&files, &folder, content.warnings()))?;
         return Ok(Outcome::Done);
     }
     let export = Box::pin(Export::read(&client, &cluster, &dialer())).await?;
@@ -63,15 +64,18 @@ pub async fn export(args: &ExportArgs) -> anyhow::Result<Outcome> {
 }
 
 /// Lists the files that `--for-git` has written, and says how to use them.
-fn describe_git_export(files: &[PathBuf], folder: &Path) -> Vec<Line> {
+fn describe_git_export(files: &[PathBuf], folder: &Path, warnings: Vec<String>) -> Vec<Line> {
     let mut lines = vec![Line::step(Label::Done, "these files have the objects:")];
     for file in files {
         lines.push(Line::Plain(format!("  {}", file.display())));
     }
+    for warning in warnings {
+        lines.push(Line::step(Label::Warning, warning));
+    }
     let warning = "the folder secrets is NOT ENCRYPTED, and Git ignores it. Encrypt its file, and delete the folder";
     lines.push(Line::step(Label::Warning, warning));
     lines.push(Line::Plain(format!(
-        "\nWithout Flux or Argo CD, apply the files once before you edit them, so that kubectl owns their fields:\n  kubectl apply --server-side -f {}\nIf you edit them first, add --force-conflicts.",
+        "\nWithout Flux or Argo CD, apply the files once before you edit them, so that kubectl owns their fields:\n  kubectl apply --server-side -R -f {}\nIf you edit them first, add --force-conflicts.",
         folder.display()
     )));
     lines

@@ -65,7 +65,7 @@ Exit codes, as for kubectl diff:
     Diff(DiffArgs),
     /// Store a plain Talos patch file as a TalosConfigPatch, after showing what it changes.
     ///
-    /// If the TalosConfigPatch exists, its text is replaced. The patch keeps its target and its priority, unless flags set them. Users with the role ichor-operator, ichor-approver or ichor-admin can read the text, but those with ichor-viewer cannot. So keep passwords in a Secret, with spec.secretRef.
+    /// If the TalosConfigPatch exists, its text is replaced. The patch keeps its target and its priority, unless flags set them. A text with a credential, such as a password or a private key, is stored in a Secret with the name of the patch. Users with the role ichor-operator or ichor-approver can read any other text.
     #[command(after_long_help = "Examples:
   ichor config patch time-servers time.yaml --watch
   ichor config patch hugepages hugepages.yaml --cluster prod --role worker
@@ -76,6 +76,8 @@ Exit codes, as for kubectl diff:
     /// Check files with objects of Ichor, without a cluster and without secrets.
     ///
     /// Each object is checked against its CRD and the admission rules, as if all other objects already existed. Then the configuration of each approved machine is rendered with sample secrets. Every mistake is printed with its file and line. Objects of other projects are skipped.
+    ///
+    /// A setting that Talos will reject is an error, and so is an unencrypted key or credential in a file that Git would commit.
     #[command(after_long_help = "Examples:
   ichor config validate clusters/prod
   kubectl kustomize clusters/prod | ichor config validate -
@@ -198,7 +200,7 @@ pub struct PatchArgs {
     /// Do not ask before storing the patch.
     #[arg(long)]
     pub yes: bool,
-    /// Change nothing, and print the TalosConfigPatch. The differences go to standard error.
+    /// Change nothing, and print the TalosConfigPatch, unless it has a credential. The differences go to standard error.
     #[arg(long, visible_alias = "dry-run", conflicts_with_all = ["yes", "watch", "timeout"])]
     pub print: bool,
     /// Flags to follow the change.

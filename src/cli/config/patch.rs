@@ -13,6 +13,7 @@ use crate::cli::status;
 use crate::cli::watch::{Options, Target};
 use crate::runtime::{encode, file};
 use anyhow::Context as _;
+use ichor_core::setup::adopt::secrecy::Credential;
 use ichor_crds::{TalosCluster, TalosConfigPatch};
 use kube::{Api, Client, ResourceExt as _};
 use serde_saphyr::SerializerOptions;
@@ -28,6 +29,13 @@ pub async fn patch(args: &PatchArgs) -> anyhow::Result<Outcome> {
     );
     let text = file::input(&args.file, "patch")?;
     anyhow::ensure!(!text.is_empty(), "{} is empty", file::name(&args.file));
+    if args.print
+        && let Some(found) = Credential::first_in(&text)
+    {
+        anyhow::bail!(
+            "the patch has {found}, so it is not printed for Git. Store it without --print, and ichor cluster export --for-git then writes the patch and its Secret. Or replace the credential with a ${{VARIABLE}} that Flux substitutes"
+        );
+    }
     let client = args.kube.client().await?;
     let patches: Api<TalosConfigPatch> = Api::namespaced(client.clone(), namespace);
     let existing = bounded("reading the patch", patches.get_opt(name)).await?;
@@ -50,21 +58,41 @@ pub async fn patch(args: &PatchArgs) -> anyhow::Result<Outcome> {
     let mut patch = wanted.object(existing.as_ref())?;
     patch.metadata.namespace = Some(namespace.to_owned());
     config::test_patch(&client, &patch).await?;
+    if args.print
+        && let Some(secret) = existing
+            .as_ref()
+            .and_then(|old| old.spec.secret_ref.as_ref())
+    {
+        anyhow::bail!(
+            "TalosConfigPatch {name} takes its text from Secret {}, so the text is not printed for Git; edit the Secret, or use another name",
+            secret.name
+        );
+    }
+    let placed = Box::pin(config::place(
+        &client,
+        patch,
+        existing.as_ref(),
+        &objects.cluster,
+    ))
+    .await?;
 
     let mut screen = Screen::on_stderr_if(args.print);
-    let all_machines_render = print_preview(&mut screen, &objects, &patch)?;
+    let all_machines_render = print_preview(&mut screen, &objects, &placed.with_text)?;
     if !all_machines_render {
         let text = "some machines would get no configuration; nothing was changed";
         screen.print(&[Line::step(Label::Refused, text)])?;
         return Ok(Outcome::Failed);
     }
     if args.print {
-        let yaml =
-            encode::yaml(&patch, SerializerOptions::default()).context("writing the object")?;
+        let yaml = encode::yaml(&placed.object(), SerializerOptions::default())
+            .context("writing the object")?;
         return super::print(&yaml).map(|()| Outcome::Done);
     }
+    if let Some(remark) = placed.remark() {
+        screen.print(&[Line::Plain(remark)])?;
+    }
     let result = match &existing {
-        Some(existing) if existing.spec == patch.spec => "unchanged",
+        Some(existing) if placed.equals(existing) => "unchanged",
         _ => {
             if needs_confirmation {
                 let question = format!("Type {name} to store the patch: ");
@@ -75,7 +103,7 @@ pub async fn patch(args: &PatchArgs) -> anyhow::Result<Outcome> {
                     return Ok(outcome);
                 }
             }
-            config::store_patch(&client, &patch, existing.as_ref()).await?;
+            Box::pin(config::store_patch(&client, &placed, existing.as_ref())).await?;
             if existing.is_some() {
                 "configured"
             } else {

@@ -71,17 +71,26 @@ impl api::PatchService for Ui {
         let mut patch = wanted.object(stored.as_ref()).map_err(failed)?;
         patch.metadata.namespace = Some(self.namespace.clone());
         config::test_patch(client, &patch).await.map_err(failed)?;
+        let placed = Box::pin(config::place(
+            client,
+            patch,
+            stored.as_ref(),
+            &objects.cluster,
+        ))
+        .await
+        .map_err(failed)?;
         let may_skip_name = preview_gaps.is_empty();
         let machines = objects.machines.clone();
         let mut dialog = preview_dialog(
             objects,
             machines,
-            patch.clone(),
+            placed.with_text.clone(),
             "store the patch",
             may_skip_name,
         )
         .await?;
-        dialog.show_manifest(&patch);
+        dialog.show_manifest(&placed.object());
+        dialog.review.paragraphs.extend(placed.remark());
         dialog.review.warnings.extend(preview_gaps);
         dialog
             .review
@@ -89,7 +98,7 @@ impl api::PatchService for Ui {
             .extend(stored.as_ref().and_then(gitops::warning));
         let outcome = dialog.check_confirmation(&user, request.confirmation.as_option())?;
         if outcome.is_confirmed() {
-            config::store_patch(client, &patch, stored.as_ref())
+            Box::pin(config::store_patch(client, &placed, stored.as_ref()))
                 .await
                 .map_err(failed)?;
         }
@@ -210,6 +219,12 @@ pub async fn deletion_dialog(
         may_skip_name,
     )
     .await?;
+    if let Some(secret) = &stored.spec.secret_ref {
+        dialog.say(format!(
+            "Secret {name} stays. If nothing else uses it: kubectl delete secret {name} -n {namespace}",
+            name = secret.name
+        ));
+    }
     // A broken patch must not block the deletion of another patch.
     dialog.review.refusal.clear();
     dialog.review.warnings.extend(preview_gaps);

@@ -9,6 +9,7 @@ use ichor_ground::kubectl::CommandOutput;
 use ichor_ground::{ClusterSetup, GroundCluster, eventually};
 use ichor_simulator::NodeHandle;
 use ichor_talos::{ApplyMode, Dialer, DialerOptions, Talosconfig};
+use k8s_openapi::ByteString;
 use serde_json::{Value, json};
 use std::sync::Arc;
 
@@ -228,7 +229,72 @@ async fn a_patch_is_shown_on_the_machines_of_a_cluster() -> Result<()> {
     let all = admin.run(&all).await?;
     ensure!(!all.contains("diff-"), "{all}");
     a_plain_patch_is_stored(&cluster).await?;
-    a_patch_from_a_secret_stays_hidden(&cluster).await
+    a_patch_from_a_secret_stays_hidden(&cluster).await?;
+    a_credential_goes_into_a_secret(&cluster).await
+}
+
+/// [never-show-secrets]
+async fn a_credential_goes_into_a_secret(cluster: &GroundCluster) -> Result<()> {
+    let admin = cluster.kubectl();
+    let login = |password: &str| {
+        format!(
+            "machine: {{registries: {{config: {{r.example: {{auth: {{username: a, password: {password}}}}}}}}}}}"
+        )
+    };
+    let store = async |name: &str, flag: &str, text: &str, code: i32, want: &str| {
+        let line = ["config", "patch", name, "-", "--cluster=viewed", flag];
+        let output = run(admin, &line, text).await?;
+        check_output(&output, code, &[want])?;
+        check_no_secret(cluster, &output)
+    };
+    let get = async |kind: &str, name: &str, format: &str| {
+        let line = ["get", kind, name, "-n", "ichor-system", "-o", format];
+        admin.run(&line).await
+    };
+    // An inline patch that kubectl has applied, and has copied into an annotation.
+    let inline = json!({
+        "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosConfigPatch",
+        "metadata": {"name": "viewed-old", "namespace": "ichor-system"},
+        "spec": {"clusterRef": {"name": "viewed"}, "patch": login(PASSWORD)},
+    });
+    let applied = admin
+        .pipe(&["apply", "-f", "-"], &inline.to_string())
+        .await?;
+    check_output(&applied, 0, &[])?;
+    let bundle = get(
+        "taloscluster",
+        "viewed",
+        "jsonpath={.spec.secretsBundleRef.name}",
+    )
+    .await?;
+    let text = login(PASSWORD);
+    store("viewed-new", "--print", &text, 1, "without --print").await?;
+    store(bundle.trim(), "--yes", &text, 1, "Ichor has not created").await?;
+    store(
+        "viewed-new",
+        "--yes",
+        &login("first"),
+        0,
+        "Secret viewed-new",
+    )
+    .await?;
+    store("viewed-new", "--yes", &text, 0, "configured").await?;
+    store("viewed-new", "--yes", &text, 0, "unchanged").await?;
+    store("viewed-old", "--yes", &text, 0, "no difference").await?;
+    store("viewed-vm", "--yes", &text, 0, "Secret viewed-vm").await?;
+    for name in ["viewed-new", "viewed-old", "viewed-vm"] {
+        let object = get("talosconfigpatch", name, "json").await?;
+        ensure!(
+            object.contains("secretRef") && !object.contains(PASSWORD),
+            "{object}"
+        );
+        let data = get("secret", name, "jsonpath={.data.patch}").await?;
+        ensure!(
+            data.trim() == json!(ByteString(text.clone().into())),
+            "{name}"
+        );
+    }
+    Ok(())
 }
 
 async fn a_plain_patch_is_stored(cluster: &GroundCluster) -> Result<()> {

@@ -14,7 +14,7 @@ async fn kubectl_takes_over_fields_and_a_deleted_folder_changes_no_machine() -> 
     let patch = "config patch plain-own - --cluster plain --yes --role worker";
     git.ichor(patch, "machine: {sysctls: {vm.a: '1'}}", &[])
         .await?;
-    git.take_over().await?;
+    Box::pin(take_over_with_inline_credential(&mut git)).await?;
     // This patch is in no file, so it outlives the folder.
     let outside = "config patch plain-outside - --cluster plain --yes --role controlplane";
     git.ichor(outside, "machine: {sysctls: {vm.a: '1'}}", &[])
@@ -89,6 +89,40 @@ async fn kubectl_takes_over_fields_and_a_deleted_folder_changes_no_machine() -> 
     .await?;
     ensure_eq!(git.changes(), 0);
     Ok(())
+}
+
+/// Exports the cluster while it has an inline patch with a credential, and applies the export.
+async fn take_over_with_inline_credential(git: &mut Repository) -> Result<()> {
+    let kubectl = git.world.plane.kubectl();
+    // The machines have this password already.
+    let text =
+        "machine: {registries: {config: {r.example.com: {auth: {password: correct-horse}}}}}";
+    let metadata = json!({"name": "plain-login", "namespace": "ichor-system"});
+    let objects = json!({"apiVersion": "v1", "kind": "List", "items": [
+        {"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": {"other": "a"}},
+        {
+            "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": PATCH, "metadata": metadata,
+            "spec": {"clusterRef": {"name": "plain"}, "patch": text},
+        },
+    ]});
+    let created = kubectl
+        .pipe(&["create", "-f", "-"], &objects.to_string())
+        .await?;
+    check_output(&created, 0, &[])?;
+    git.take_over().await?;
+    let folder = git.cluster.folder().join("git");
+    let committed = std::fs::read_to_string(folder.join("config-patches.yaml"))?;
+    ensure!(!committed.contains("correct-horse"), "{committed}");
+    let spec = &git.stored(PATCH, "plain-login").await?["spec"];
+    ensure!(
+        spec["patch"].is_null() && spec["secretRef"]["name"] == "plain-login-2",
+        "{spec}"
+    );
+    let validate = format!(
+        "config validate --allow-local-addresses {}",
+        folder.display()
+    );
+    git.ichor(&validate, "", &["0 errors"]).await.map(drop)
 }
 
 /// Deletes the applied patches, and brings them back with `kubectl create`.

@@ -3,17 +3,20 @@
 use super::objects::Declared;
 use crate::actions::api::error::{ActionError, bounded};
 use crate::actions::api::{gitops, object};
-use crate::actions::config::read_bundle;
+use crate::actions::config::{patch_secret, read_bundle, remove_copies};
 use crate::actions::files::git_folder::GitFolder;
 use crate::actions::text::rows::{Row, paragraph, row, visible};
 use anyhow::{Context as _, Result, ensure};
+use ichor_core::config::patch_text::contract_of;
 use ichor_core::config::rotation;
 use ichor_core::git::fields;
-use ichor_crds::{BUNDLE_KEY, TalosCluster, TalosMachine};
+use ichor_core::setup::adopt::secrecy::{Credential, fits_in_secret};
+use ichor_crds::{BUNDLE_KEY, PatchSecretRef, TalosCluster, TalosConfigPatchSpec, TalosMachine};
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, Client, ResourceExt as _};
-use serde_json::json;
+use serde::Deserialize as _;
+use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// JSON pointers to the fields that name a Secret, except for the Secret of the secrets bundle.
@@ -22,8 +25,12 @@ const SECRET_NAME_POINTERS: [&str; 2] = [
     "/spec/destination/s3/credentialsSecretRef/name",
 ];
 
+/// Maximum length of a patch's name within the name of a new Secret, which leaves room for a suffix.
+const NAME_STEM_MAX: usize = 230;
+
 /// Reads the objects and the Secrets of a cluster with the permissions of the user. Machines that
-/// are not approved are left out, because they do not belong in Git.
+/// are not approved are left out, because they do not belong in Git. An inline patch with a
+/// credential becomes a patch from a Secret.
 pub async fn for_git(client: &Client, cluster: &TalosCluster) -> Result<GitFolder> {
     let name = cluster.name_any();
     let namespace = cluster.namespace().unwrap_or_default();
@@ -53,7 +60,9 @@ pub async fn for_git(client: &Client, cluster: &TalosCluster) -> Result<GitFolde
     };
     let mut secret_names = BTreeSet::new();
     for Declared {
-        resource, object, ..
+        resource,
+        mut object,
+        ..
     } in Declared::list(client, &namespace, &name).await?
     {
         if resource.kind == "TalosMachine" {
@@ -69,6 +78,7 @@ pub async fn for_git(client: &Client, cluster: &TalosCluster) -> Result<GitFolde
                 .iter()
                 .filter_map(|field| Some(object.data.pointer(field)?.as_str()?.to_owned())),
         );
+        remove_copies(&mut object.metadata);
         folder.objects.push(gitops::declaration(
             &resource.kind,
             &object.metadata,
@@ -79,7 +89,54 @@ pub async fn for_git(client: &Client, cluster: &TalosCluster) -> Result<GitFolde
     for secret in secret_names {
         folder.secrets.push(read_secret(&secret).await?);
     }
+    for object in &mut folder.objects {
+        let moved = move_into_secret(object, cluster, &secrets, &folder.secrets).await?;
+        folder.secrets.extend(moved);
+    }
     Ok(folder)
+}
+
+/// Replaces the text of a patch with a `secretRef` if it has a credential, and returns the Secret.
+/// Any other object stays as it is. `exported` are the other Secrets of the export.
+async fn move_into_secret(
+    object: &mut Value,
+    cluster: &TalosCluster,
+    stored: &Api<Secret>,
+    exported: &[Secret],
+) -> Result<Option<Secret>> {
+    let text = object["spec"]["patch"].as_str().unwrap_or_default();
+    if Credential::first_in(text).is_none() {
+        return Ok(None);
+    }
+    let spec = TalosConfigPatchSpec::deserialize(&object["spec"])
+        .context("a TalosConfigPatch cannot be read; upgrade the CLI")?;
+    if !fits_in_secret(&spec, contract_of(&cluster.spec)) {
+        return Ok(None);
+    }
+    let patch_name = object["metadata"]["name"].as_str().unwrap_or_default();
+    let stem = patch_name.get(..NAME_STEM_MAX).unwrap_or(patch_name);
+    let stem = stem.trim_end_matches(['.', '-']).to_owned();
+    let mut reference = PatchSecretRef::new(patch_name);
+    let mut number = 1;
+    // Applying the export must not overwrite another Secret. A stored Secret with the same content
+    // comes from an earlier export.
+    loop {
+        let secret = patch_secret(cluster.namespace(), &reference, &spec.patch);
+        let existing = bounded("reading a Secret", stored.get_opt(&reference.name)).await?;
+        let is_taken = existing.is_some_and(|other| other.data != secret.data)
+            || exported
+                .iter()
+                .any(|other| other.name_any() == reference.name);
+        if !is_taken {
+            if let Some(fields) = object["spec"].as_object_mut() {
+                fields.remove("patch");
+                fields.insert("secretRef".to_owned(), json!(reference));
+            }
+            return Ok(Some(secret));
+        }
+        number += 1;
+        reference.name = format!("{stem}-{number}");
+    }
 }
 
 /// Returns rows that list the overrides in the objects that Flux or Argo CD manages, each with the

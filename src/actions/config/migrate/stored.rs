@@ -5,7 +5,8 @@ use super::command_lines::lost_argument_warnings;
 use crate::actions::api::cluster::find_cluster;
 use crate::actions::api::error::bounded;
 use crate::actions::api::object;
-use crate::actions::config::{read_cluster, read_secrets, store_patch};
+use crate::actions::config::store::write_patch;
+use crate::actions::config::{read_cluster, read_secrets};
 use anyhow::{Context as _, Result};
 use ichor_core::migration::{CONTRACT, Options, Origin, Report, Subject, plan};
 use ichor_crds::{TalosCluster, TalosConfigPatch};
@@ -109,7 +110,7 @@ impl Stored {
         let incomplete =
             "the move is incomplete, and machines keep their configuration; run the command again";
         for (patch, stored) in &self.patches {
-            store_patch(client, patch, stored.as_ref())
+            write_patch(client, patch, stored.as_ref())
                 .await
                 .context(incomplete)?;
         }
