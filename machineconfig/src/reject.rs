@@ -54,6 +54,10 @@ pub struct Finding {
 pub enum Weight {
     /// Probably a mistake, but Talos may be able to use the configuration.
     Advice,
+    /// Talos rejects the configuration, unless another patch adds a required field. Its dry run protects the machine.
+    Lacking,
+    /// Talos rejects a value, or a combination of values. Its dry run protects the machine.
+    Rejected,
     /// The setting requires another one that each machine usually gets separately, such as its address. Or it requires the deletion
     /// of a renamed patch.
     Dependent,
@@ -74,7 +78,7 @@ impl Finding {
     fn rejected(problem: &str) -> Self {
         Self {
             text: format!("Talos will reject this: {problem}"),
-            weight: Weight::Advice,
+            weight: Weight::Rejected,
         }
     }
 }

@@ -145,7 +145,7 @@ const OLDER: &[(bool, &str, &str)] = &[
 fn check_warning(config: &Config, want: &str, patch: &str) {
     check(config, want, patch);
     for finding in findings(config) {
-        assert_eq!(finding.weight, Weight::Advice, "{patch}");
+        assert!(finding.weight < Weight::Dependent, "{patch}");
     }
 }
 

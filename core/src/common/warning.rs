@@ -23,6 +23,8 @@ pub struct Warning {
 pub enum WarningKind {
     /// The request probably has a mistake.
     Mistake,
+    /// Talos will reject the configuration, so no machine gets the change.
+    Rejected,
     /// A value is wrong unless a tool such as Flux replaces its `${…}`. Files are checked before
     /// that replacement, so only admission sees the final value.
     Variable,

@@ -532,7 +532,7 @@ impl Objects {
         secrets: &Secrets,
     ) -> Result<Vec<Claim>, ConfigurationError> {
         self.refuse_new_finding(
-            |finding| finding.weight > Weight::Advice,
+            |finding| finding.weight >= Weight::Dependent,
             current,
             config,
             secrets,

@@ -1,6 +1,6 @@
 //! Finds single values that Talos cannot parse, or that its validator rejects.
 //!
-//! The findings are only advice, because a newer Talos may accept more. They never quote a value,
+//! The findings refuse no change, because a newer Talos may accept more. They never quote a value,
 //! which may be secret.
 
 mod rule;
@@ -9,7 +9,7 @@ mod table;
 pub(super) use table::API_ROLES;
 pub use table::DENIED_API_SERVER_ARGUMENTS;
 
-use super::{Finding, VARIABLE};
+use super::{Finding, VARIABLE, Weight};
 use crate::Allowed;
 use crate::config::Document;
 use crate::decode::below;
@@ -36,14 +36,18 @@ pub(super) fn check(document: &Document, allowed: &Allowed, found: &mut Vec<Find
         .filter(|(kinds, _)| kinds.contains(&kind))
         .flat_map(|(_, rules)| *rules);
     let prefix = document.id.prefix();
-    let findings = rules
-        .flat_map(|(pattern, rule)| {
-            values_at(document.value(), pattern, &prefix)
-                .into_iter()
-                .filter(|(path, value)| !has_variable(value) && !allowed.has(path))
-                .filter_map(|(path, value)| Some((path, rule.problem(value)?)))
-        })
-        .map(|(path, problem)| Finding::rejected(&format!("{path} {problem}")));
+    let findings = rules.flat_map(|(pattern, rule)| {
+        values_at(document.value(), pattern, &prefix)
+            .into_iter()
+            .filter(|(path, value)| !has_variable(value) && !allowed.has(path))
+            .filter_map(|(path, value)| {
+                let mut finding = Finding::rejected(&format!("{path} {}", rule.problem(value)?));
+                if value.is_null() {
+                    finding.weight = Weight::Lacking;
+                }
+                Some(finding)
+            })
+    });
     found.extend(findings.take(PROBLEMS_MAX));
 }
 

@@ -45,6 +45,8 @@ impl Verdict {
     pub fn all_warnings(&self) -> Vec<Warning> {
         let mut all = self.warnings.clone();
         all.extend(self.skipped.iter().cloned().map(Warning::from));
+        // Admission returns only the first warning, so no other may hide a rejection by Talos.
+        all.sort_by_key(|warning| warning.kind != WarningKind::Rejected);
         all.sort_by_key(|warning| warning.kind == WarningKind::Lasting);
         all.extend(
             self.preexisting
@@ -87,6 +89,13 @@ impl Verdict {
 
     fn refuse(&mut self, text: String) {
         push_unique(&mut self.refusals, text);
+    }
+
+    fn warn_of_rejection(&mut self, text: String) {
+        push_unique(
+            &mut self.warnings,
+            Warning::new(WarningKind::Rejected, text),
+        );
     }
 
     fn warn(&mut self, text: String) {
@@ -147,7 +156,13 @@ impl Fleet<'_> {
             let is_preexisting = old_findings.contains(&finding.text);
             let patches = self.patches_of(machine).map(|patch| patch.object);
             let text = concealed.message(&with_file_sources(&finding, after, patches));
-            verdict.add_problem(text, is_preexisting, finding.weight >= refusal_weight);
+            let is_rejected = finding.weight == Weight::Rejected
+                || (finding.weight == Weight::Lacking && !has_unread_patch);
+            if is_rejected && !is_preexisting {
+                verdict.warn_of_rejection(text);
+            } else {
+                verdict.add_problem(text, is_preexisting, finding.weight >= refusal_weight);
+            }
         }
         let merged = self.merge_warnings(machine, before, after).into_iter();
         // Only a machine with a Node can run CoreDNS. A check of files alone has no such machine.
@@ -175,7 +190,7 @@ impl Fleet<'_> {
             verdict.refuse(text);
         }
         for text in self.too_new_settings(machine, before, after) {
-            verdict.warn(concealed.message(&text));
+            verdict.warn_of_rejection(concealed.message(&text));
         }
         if let Some(runs) = self.oldest_kubernetes_release() {
             for problem in skew::problems(before, after, runs) {

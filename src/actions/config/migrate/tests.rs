@@ -139,7 +139,7 @@ fn member(index: u8, contract: &str, edits: &[(&str, u8)]) -> Member {
         let is_valid = |config: &Config| {
             findings(config)
                 .iter()
-                .all(|finding| finding.weight == Weight::Advice)
+                .all(|finding| finding.weight < Weight::Dependent)
         };
         config = edited.ok().filter(is_valid).unwrap_or(config);
     }

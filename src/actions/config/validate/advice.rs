@@ -16,11 +16,19 @@ pub(super) struct Advice {
     pub(super) path: &'static str,
     /// The problem, without secrets.
     pub(super) text: String,
+    /// How certain the problem is.
+    pub(super) weight: Weight,
 }
 
 /// Returns the warnings about a machine's configuration that no single inline patch causes.
 pub(super) fn missed_by_admission(objects: &Objects) -> Vec<Advice> {
     let mut missed = warnings(objects).unwrap_or_default();
+    // Admission cannot tell whether a Secret has a field that is missing.
+    let has_secret = objects
+        .patches
+        .iter()
+        .any(|patch| patch.spec.secret_ref.is_some());
+    let is_unconfirmed = |finding: &Finding| has_secret && finding.weight == Weight::Lacking;
     for (index, patch) in objects.patches.iter().enumerate() {
         if missed.is_empty() || patch.spec.secret_ref.is_some() {
             continue;
@@ -28,7 +36,7 @@ pub(super) fn missed_by_admission(objects: &Objects) -> Vec<Advice> {
         let mut others = objects.clone();
         others.patches.remove(index);
         if let Some(remaining) = warnings(&others) {
-            missed.retain(|finding| remaining.contains(finding));
+            missed.retain(|finding| remaining.contains(finding) || is_unconfirmed(finding));
         }
     }
     attribute(objects, missed)
@@ -59,6 +67,7 @@ fn attribute(objects: &Objects, mut findings: Vec<Finding>) -> Vec<Advice> {
                 patch: patch.name_any(),
                 path,
                 text: concealed.message(&finding.text),
+                weight: finding.weight,
             });
         }
     }
@@ -70,6 +79,6 @@ fn warnings(objects: &Objects) -> Option<Vec<Finding>> {
     let secrets = Secrets::placeholders("sample");
     let config = objects.render(None, &secrets).ok()?;
     let mut findings = findings_allowing(&config, &allowed_by(&objects.patches));
-    findings.retain(|finding| finding.weight == Weight::Advice);
+    findings.retain(|finding| finding.weight < Weight::Dependent);
     Some(findings)
 }

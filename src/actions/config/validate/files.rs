@@ -35,6 +35,8 @@ pub struct Source {
     pub is_unlisted: bool,
     /// The namespace, labels and annotations that kustomizations set on the file's objects.
     pub(super) metadata: CommonMetadata,
+    /// Where the file is on disk, or `None` for standard input.
+    pub(super) path: Option<PathBuf>,
 }
 
 impl Source {
@@ -45,6 +47,7 @@ impl Source {
             text,
             is_unlisted: false,
             metadata: CommonMetadata::default(),
+            path: None,
         }
     }
 }
@@ -205,7 +208,10 @@ fn walk(folder: WalkDir) -> impl Iterator<Item = walkdir::Result<DirEntry>> {
 }
 
 pub(super) fn source(path: &Path, text: Result<String, Problem>) -> Source {
-    Source::new(name(path.strip_prefix(".").unwrap_or(path)), text)
+    Source {
+        path: (!is_standard_input(path)).then(|| path.to_owned()),
+        ..Source::new(name(path.strip_prefix(".").unwrap_or(path)), text)
+    }
 }
 
 /// Returns the text of a file. A file that cannot be decoded is an error only if it may contain

@@ -3,15 +3,16 @@
 //!
 //! Admission cannot do this check, because it must accept objects in any order.
 
-use super::advice::{Advice, missed_by_admission};
+use super::advice::missed_by_admission;
 use super::report::{Object, Report, Severity};
+use super::severity_of_rejection;
 use ichor_core::config::configuration::{ConfigurationError, Objects};
 use ichor_core::config::patch_text::{allowed, concealed, is_unread, parse};
 use ichor_core::config::target::applies;
 use ichor_crds::{
     LocalReference, MachineTarget, TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage,
 };
-use ichor_machineconfig::{RenderError, Secrets};
+use ichor_machineconfig::{RenderError, Secrets, Weight};
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Resource, ResourceExt as _};
 use serde::de::DeserializeOwned;
@@ -168,11 +169,20 @@ impl<'a> Inputs<'a> {
                 .collect(),
         };
         report.rendered += 1;
+        let has_unread_patch = objects.patches.len() < self.patches.len();
         let Some(error) = render_error(&objects) else {
-            for Advice { patch, path, text } in missed_by_admission(&objects) {
-                if let Some(index) = self.index_of_patch(&patch) {
-                    report.add_for_field(Severity::Warning, &mut all[index], path, &text);
-                }
+            for advice in missed_by_admission(&objects) {
+                let Some(index) = self.index_of_patch(&advice.patch) else {
+                    continue;
+                };
+                let is_rejected = advice.weight == Weight::Rejected
+                    || (advice.weight == Weight::Lacking && !has_unread_patch);
+                let severity = if is_rejected {
+                    severity_of_rejection(&all[index])
+                } else {
+                    Severity::Warning
+                };
+                report.add_for_field(severity, &mut all[index], advice.path, &advice.text);
             }
             return;
         };
@@ -183,7 +193,6 @@ impl<'a> Inputs<'a> {
         let (index, path) = self
             .locate_cause(&objects, &error)
             .unwrap_or((self.machine.index, "spec"));
-        let has_unread_patch = objects.patches.len() < self.patches.len();
         if has_unread_patch && other_patch_may_solve(&error) {
             let text = format!("{text}. A patch in a Secret may solve this");
             report.add_for_field(Severity::Warning, &mut all[index], path, &text);

@@ -4,6 +4,7 @@
 //! objects were stored. Finally, the configuration of each machine is rendered.
 
 mod advice;
+mod committed;
 mod disputes;
 mod document;
 mod files;
@@ -73,6 +74,11 @@ pub async fn validate(sources: &[Source], settings: Settings) -> Result<Report> 
         );
     }
     report.objects = objects.len();
+    for object in &objects {
+        if let Some(credential) = skipped::find_credential(&object.document) {
+            report.add_problem(object.file, credential);
+        }
+    }
     note_other_namespace(sources, &objects, &settings.namespace, &mut report);
     // A document that cannot be parsed may be a TalosCluster. So missing clusters are reported only
     // if there are no errors so far.
@@ -124,7 +130,38 @@ pub async fn validate(sources: &[Source], settings: Settings) -> Result<Report> 
     }
     let secrets = load::readable_secrets(&objects, sources);
     machines::render(&mut objects, &secrets, &mut report);
+    report_leaks(sources, &mut report);
     Ok(report)
+}
+
+/// Reports the readable secrets: as errors in a file that Git would commit, and otherwise as
+/// warnings. Standard input is no such file, because it may come from `sops --decrypt`.
+fn report_leaks(sources: &[Source], report: &mut Report) {
+    for source in sources {
+        let Some(leaks) = report.leaks.remove(&source.name) else {
+            continue;
+        };
+        let path = source.path.as_deref();
+        let severity = if path.is_some_and(committed::would_be_committed) {
+            Severity::Error
+        } else {
+            Severity::Warning
+        };
+        for leak in leaks {
+            report.add(severity, &source.name, leak.line, leak.text);
+        }
+    }
+}
+
+/// Returns the severity of a finding that Talos will reject a patch or another object. The machines
+/// have already accepted what an adoption has found on them, so an adopted patch gets a warning.
+fn severity_of_rejection(object: &Object<'_>) -> Severity {
+    let is_adopted = object.value()["metadata"]["labels"].get(ADOPTED).is_some();
+    if is_adopted && object.kind() == "TalosConfigPatch" {
+        Severity::Warning
+    } else {
+        Severity::Error
+    }
 }
 
 /// Adds a note if a kustomization moves Ichor's objects out of `namespace`. It is not a warning,
@@ -158,13 +195,13 @@ fn find_objects<'a>(source: &'a Source, report: &mut Report) -> Vec<Object<'a>> 
             return Vec::new();
         }
         Err(problem) => {
-            report.add(problem.severity, file, problem.line, &problem.text);
+            report.add_problem(file, problem.clone());
             return Vec::new();
         }
     };
     if source.is_unlisted {
         if let Some(key) = skipped::find_secret(text) {
-            report.add(key.severity, file, key.line, key.text);
+            report.add_problem(file, key);
         }
         if let Some(object) = skipped::find_object(text) {
             report.add(
@@ -177,13 +214,14 @@ fn find_objects<'a>(source: &'a Source, report: &mut Report) -> Vec<Object<'a>> 
         return Vec::new();
     }
     if let Some(key) = skipped::find_private_key(text) {
-        report.add(key.severity, file, key.line, key.text);
+        report.add_problem(file, key);
     }
     // A parse failure is an error only in a file that mentions Ichor's API group, because a folder
     // may also contain templates and other files that are not valid YAML.
     let mentions_ichor = text.contains(GROUP);
     let mut objects = Vec::new();
     let mut has_known_secret = false;
+    let mut has_leak = false;
     for document in document::read(text) {
         match document {
             Err(error) if mentions_ichor => {
@@ -200,9 +238,15 @@ fn find_objects<'a>(source: &'a Source, report: &mut Report) -> Vec<Object<'a>> 
                 });
             }
             Ok(document) => {
-                if let Some(why) = skipped::warning(&document.value) {
+                let unencrypted = skipped::find_unencrypted(&document);
+                if unencrypted.is_some() {
+                    has_known_secret = true;
+                } else if let Some(why) = skipped::warning(&document.value) {
                     report.add(Severity::Warning, file, document.line(""), why);
-                    has_known_secret |= skipped::is_about_secrecy(why);
+                }
+                if let Some(secret) = unencrypted.or_else(|| skipped::find_credential(&document)) {
+                    has_leak |= secret.is_leak;
+                    report.add_problem(file, secret);
                 }
             }
         }
@@ -212,8 +256,8 @@ fn find_objects<'a>(source: &'a Source, report: &mut Report) -> Vec<Object<'a>> 
     {
         report.add(variable.severity, file, variable.line, variable.text);
     }
-    if !has_known_secret && let Some(key) = skipped::find_encoded_key(text) {
-        report.add(key.severity, file, key.line, key.text);
+    if !has_leak && let Some(key) = skipped::find_encoded_key(text) {
+        report.add_problem(file, key);
     }
     objects
 }
@@ -356,6 +400,7 @@ async fn report_admission_warnings(
     };
     for warning in warnings {
         let severity = match warning.kind {
+            WarningKind::Rejected => severity_of_rejection(object),
             WarningKind::Mistake | WarningKind::Excused | WarningKind::StillInvalid => {
                 Severity::Warning
             }

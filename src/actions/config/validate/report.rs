@@ -3,12 +3,12 @@
 use super::document::{Document, RENDER_FIRST};
 use super::patch_lines::{self, Located};
 use serde_json::Value;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// How serious a finding is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Severity {
-    /// Ichor would refuse the object, or could not use it.
+    /// Ichor or Talos would refuse the object, or Git would commit a secret.
     Error,
     /// Ichor would accept the object, but the user should review it.
     Warning,
@@ -37,6 +37,8 @@ pub struct Problem {
     pub(super) severity: Severity,
     pub(super) line: usize,
     pub(super) text: String,
+    /// Whether the file certainly has a readable secret, which Git must not commit.
+    pub(super) is_leak: bool,
 }
 
 impl Problem {
@@ -46,6 +48,15 @@ impl Problem {
             severity,
             line,
             text,
+            is_leak: false,
+        }
+    }
+
+    /// Creates a warning about a readable secret. It becomes an error if Git would commit the file.
+    pub(super) fn leak(line: usize, text: impl Into<String>) -> Self {
+        Self {
+            is_leak: true,
+            ..Self::new(Severity::Warning, line, text)
         }
     }
 }
@@ -63,6 +74,8 @@ pub struct Report {
     pub rendered: usize,
     /// Number of patches whose texts are in Secrets, and were not checked.
     pub secret_patches: usize,
+    /// The readable secrets by the names of their files, until their severity is known.
+    pub(super) leaks: BTreeMap<String, Vec<Problem>>,
 }
 
 /// An object of Ichor in a file.
@@ -96,6 +109,15 @@ impl Report {
             .iter()
             .filter(|finding| finding.severity == severity)
             .count()
+    }
+
+    /// Adds a problem of a file, or keeps it in [`Self::leaks`].
+    pub(super) fn add_problem(&mut self, file: &str, problem: Problem) {
+        if problem.is_leak {
+            self.leaks.entry(file.to_owned()).or_default().push(problem);
+        } else {
+            self.add(problem.severity, file, problem.line, problem.text);
+        }
     }
 
     /// Adds a finding at a line of a file.

@@ -3,6 +3,7 @@
 //! The values themselves are checked, because a `sops` block proves nothing. If its rule matches no
 //! field, SOPS adds the block, encrypts nothing, and reports success.
 
+use ichor_core::setup::adopt::secrecy::{Credential, has_encoded_key, is_placeholder};
 use serde_json::Value;
 
 pub(super) const NOT_ENCRYPTED: &str =
@@ -66,21 +67,12 @@ const SECRET_DATA_PATHS: &[&[&str]] = &[&["data", "*"], &["stringData", "*"]];
 /// `kubectl apply` copies the whole object into this annotation.
 const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
-/// How private keys and secrets bundles begin in base64.
-const BASE64_KEY_PREFIXES: [&str; 6] = [
-    "LS0tLS1CRUdJTiBFQyBQUklWQVRF",     // ECDSA
-    "LS0tLS1CRUdJTiBFRDI1NTE5IFBSSVZB", // Ed25519
-    "LS0tLS1CRUdJTiBQUklWQVRF",         // PKCS #8
-    "LS0tLS1CRUdJTiBSU0EgUFJJVkFU",     // RSA
-    "Y2x1c3RlcjoKICAgIGlk",             // a bundle
-    "Y2x1c3RlcjoKICBpZDog",             // a bundle, indented by two spaces
-];
-
 /// Returns the number of the first line with a base64-encoded key. This also finds keys outside the
 /// known paths, for example in a comment.
 pub(super) fn line_with_key(text: &str) -> Option<usize> {
-    let has_key = |line: &str| BASE64_KEY_PREFIXES.iter().any(|start| line.contains(start));
-    text.lines().position(has_key).map(|index| index + 1)
+    text.lines()
+        .position(has_encoded_key)
+        .map(|index| index + 1)
 }
 
 /// Returns a warning if a document contains an unencrypted secret.
@@ -105,18 +97,39 @@ pub(super) fn warning(document: &Value) -> Option<&'static str> {
     (is_secret && has_plaintext(copy)).then_some(IN_ANNOTATION)
 }
 
+/// Whether a document with a [`warning`] certainly has a secret. Its readable values may also be
+/// variables, or the public parts of a Secret.
+pub(super) fn is_certain(document: &Value) -> bool {
+    let has_key = values_at(document, KEY_PATHS)
+        .into_iter()
+        .filter_map(Value::as_str)
+        .any(|key| !is_placeholder(key));
+    has_key || Credential::first_in_document(document).is_some()
+}
+
+/// Whether a document is a plain Talos patch: a part of a configuration, or a JSON patch for one.
+pub(super) fn is_talos_patch(document: &Value) -> bool {
+    let is_operation = |item: &Value| {
+        let path = item["path"].as_str().unwrap_or_default();
+        path.starts_with("/machine") || path.starts_with("/cluster")
+    };
+    document["apiVersion"] == "v1alpha1"
+        || document["machine"].is_object()
+        || document["cluster"].is_object()
+        || document
+            .as_array()
+            .is_some_and(|items| items.iter().any(is_operation))
+}
+
 /// Whether a document is a Talos patch in which SOPS has encrypted nothing. A patch may have a
 /// password in any field, so the known paths are not enough to check it.
 fn is_patch_missed_by_sops(document: &Value) -> bool {
-    let is_patch = document["apiVersion"] == "v1alpha1"
-        || document["machine"].is_object()
-        || document["cluster"].is_object();
     let fields = document.as_object().into_iter().flatten();
     let settings: Vec<_> = fields
         .filter(|(name, _)| !["apiVersion", "kind", "sops"].contains(&name.as_str()))
         .map(|(_, value)| value)
         .collect();
-    is_patch
+    is_talos_patch(document)
         && settings.iter().copied().any(has_plaintext)
         && !settings.into_iter().any(has_encrypted)
 }

@@ -1,9 +1,10 @@
 //! Decides which documents the validation checks, and finds the warnings about the documents and
 //! files that it skips.
 
-use super::document;
+use super::document::{self, Document};
 use super::report::{Problem, Severity};
 use super::secrecy::{self, IN_ANNOTATION, MISSED_BY_SOPS, NOT_ENCRYPTED, is_encrypted};
+use ichor_core::setup::adopt::secrecy::{Credential, has_private_key};
 use ichor_crds::GROUP;
 use serde_json::Value;
 
@@ -11,13 +12,7 @@ const UNENCRYPTED_KEY: &str = "this private key is not encrypted; keep it outsid
 
 /// Whether a warning says only that something is not encrypted.
 pub(super) fn is_about_secrecy(warning: &str) -> bool {
-    [
-        NOT_ENCRYPTED,
-        MISSED_BY_SOPS,
-        IN_ANNOTATION,
-        UNENCRYPTED_KEY,
-    ]
-    .contains(&warning)
+    [NOT_ENCRYPTED, MISSED_BY_SOPS, IN_ANNOTATION].contains(&warning)
 }
 
 /// Whether a document is an object of Ichor that can be checked.
@@ -25,11 +20,8 @@ pub(super) fn is_checked(value: &Value) -> bool {
     is_ichor_object(value) && value.get("sops").is_none()
 }
 
-/// Returns the warning for a document that is not checked, or `None` if it needs no warning.
+/// Returns why a document without a secret is not checked, or `None` if it needs no warning.
 pub(super) fn warning(value: &Value) -> Option<&'static str> {
-    if let Some(text) = secrecy::warning(value) {
-        return Some(text);
-    }
     if value.get("sops").is_some() {
         // SOPS leaves field names readable, so an encrypted object can be recognized by its fields.
         // The exception is a file that SOPS treats as binary, which becomes a single `data` value.
@@ -62,17 +54,52 @@ pub(super) fn warning(value: &Value) -> Option<&'static str> {
     )
 }
 
-/// Finds a secret in a file that is not checked.
+/// Finds a secret in a file that is not checked. A certain secret is preferred to a possible one.
 pub(super) fn find_secret(text: &str) -> Option<Problem> {
-    let in_document = || {
-        document::read(text).flatten().find_map(|document| {
-            let warning = secrecy::warning(&document.value)?;
-            Some(Problem::new(Severity::Warning, document.line(""), warning))
-        })
-    };
+    let in_documents = document::read(text)
+        .flatten()
+        .filter_map(|document| find_unencrypted(&document).or_else(|| find_credential(&document)));
     find_private_key(text)
-        .or_else(in_document)
-        .or_else(|| find_encoded_key(text))
+        .into_iter()
+        .chain(in_documents)
+        .chain(find_encoded_key(text))
+        .min_by_key(|problem| !problem.is_leak)
+}
+
+/// Finds the unencrypted values of a Secret, or of a file with the keys of a cluster.
+pub(super) fn find_unencrypted(document: &Document) -> Option<Problem> {
+    let warning = secrecy::warning(&document.value)?;
+    Some(Problem {
+        is_leak: secrecy::is_certain(&document.value),
+        ..Problem::new(Severity::Warning, document.line(""), warning)
+    })
+}
+
+/// Finds a credential in a plain Talos patch, or in the free text of one of Ichor's objects.
+pub(super) fn find_credential(document: &Document) -> Option<Problem> {
+    let value = &document.value;
+    if secrecy::is_talos_patch(value) {
+        let found = Credential::first_in_document(value)?;
+        let text = format!(
+            "this patch has {found}; encrypt the file with SOPS, or keep it out of Git. If it was pushed, change the credential"
+        );
+        return Some(Problem::leak(document.line(""), text));
+    }
+    if !is_ichor_object(value) {
+        return None;
+    }
+    let (path, found) = Credential::first_in_object(value)?;
+    let remedy = if path == "spec.patch" {
+        "move the patch into an encrypted Secret, and name that in spec.secretRef"
+    } else {
+        "replace it with a reference to a Secret, or with a ${VARIABLE}"
+    };
+    let text = format!(
+        "{} {}: {path}: has {found}; {remedy}. If it was pushed, change the credential",
+        value["kind"].as_str().unwrap_or_default(),
+        value["metadata"]["name"].as_str().unwrap_or_default()
+    );
+    Some(Problem::leak(document.line(path), text))
 }
 
 /// Returns a note about the first `${…}` outside a comment. Flux may substitute such a variable,
@@ -88,21 +115,13 @@ pub(super) fn find_variable(text: &str) -> Option<Problem> {
 /// Finds a base64-encoded private key or secrets bundle anywhere in a text.
 pub(super) fn find_encoded_key(text: &str) -> Option<Problem> {
     let line = secrecy::line_with_key(text)?;
-    Some(Problem::new(Severity::Warning, line, NOT_ENCRYPTED))
+    Some(Problem::leak(line, NOT_ENCRYPTED))
 }
 
 /// Finds an age identity, or an unencrypted private key in PEM format.
 pub(super) fn find_private_key(text: &str) -> Option<Problem> {
-    let index = text.lines().position(|line| {
-        let mut identities = line.split("AGE-SECRET-KEY-").skip(1);
-        let has_age_identity =
-            identities.any(|rest| rest.starts_with(|first: char| first.is_ascii_alphanumeric()));
-        let begins_plain_pem_key = line.starts_with("-----BEGIN ")
-            && line.contains("PRIVATE KEY")
-            && !line.contains("ENCRYPTED");
-        has_age_identity || begins_plain_pem_key
-    })?;
-    Some(Problem::new(Severity::Warning, index + 1, UNENCRYPTED_KEY))
+    let index = text.lines().position(has_private_key)?;
+    Some(Problem::leak(index + 1, UNENCRYPTED_KEY))
 }
 
 /// Finds an object of Ichor in a file that is not checked because of its name.

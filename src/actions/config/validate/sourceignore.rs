@@ -1,4 +1,4 @@
-//! Determines whether a `.sourceignore` hides a file from Flux.
+//! Determines whether a `.sourceignore` hides a file from Flux, or a `.gitignore` from Git.
 //!
 //! The patterns have the syntax of `.gitignore`, and the last matching pattern decides.
 
@@ -18,20 +18,25 @@ enum Assumption {
 
 /// Whether a `.sourceignore` hides a file. Returns true if in doubt.
 pub(super) fn may_be_ignored(file: &Path) -> bool {
-    is_ignored_assuming(file, Assumption::Ignored)
+    is_ignored_assuming(file, ".sourceignore", Assumption::Ignored)
 }
 
 /// Whether a `.sourceignore` hides a file. Returns false if in doubt.
 pub(super) fn is_surely_ignored(file: &Path) -> bool {
-    is_ignored_assuming(file, Assumption::Kept)
+    is_ignored_assuming(file, ".sourceignore", Assumption::Kept)
 }
 
-/// Whether a file is ignored. Tries the `.sourceignore` of each folder from the file up to the root
-/// of its repository, and the nearest one with a matching pattern decides.
-fn is_ignored_assuming(file: &Path, in_doubt: Assumption) -> bool {
+/// Whether a `.gitignore` hides a file. Returns false if in doubt.
+pub(super) fn is_ignored_by_git(file: &Path) -> bool {
+    is_ignored_assuming(file, ".gitignore", Assumption::Kept)
+}
+
+/// Whether a file is ignored. Tries the file called `list` in each folder from the file up to the
+/// root of its repository, and the nearest one with a matching pattern decides.
+fn is_ignored_assuming(file: &Path, list: &str, in_doubt: Assumption) -> bool {
     let file = canonical(file);
     for folder in file.ancestors().skip(1) {
-        if let Ok(bytes) = std::fs::read(folder.join(".sourceignore"))
+        if let Ok(bytes) = std::fs::read(folder.join(list))
             && let Ok(relative) = file.strip_prefix(folder)
             && let Some(is_ignored) =
                 last_match_ignores(&String::from_utf8_lossy(&bytes), relative, in_doubt)

@@ -113,7 +113,7 @@ async fn each_mistake_is_reported_at_its_line() {
         ("  role", "\trole", &[("machine:9 Error", "a tab")]),
         ("servers:", "server:", &[("patch:11 Error", "server")]),
         (time, "      time: {}\n      time: {}\n", &[("patch:11 Error", "line 11")]),
-        (time, "      token: abcdef.0123456789abcdef\n", &[("patch:10 Error", "control plane; remove machine.token"), ("patch:10 Error", "worker; remove machine.token")]),
+        (time, "      token: abcdef.0123456789abcdef\n", &[("patch:8 Warning", "a credential in token"), ("patch:10 Error", "control plane; remove machine.token"), ("patch:10 Error", "worker; remove machine.token")]),
         (time, "      files: [{op: create, path: /etc/cri/conf.d/20-customization.part, content: \"[a]\\nb: c\"}]\n", &[("patch:8 Error", "row 2 of its content")]),
         (time, "      install: {disk: /dev/sdb}\n", &[("patch:8 Error", "different installation disk")]),
         ("  patch", target, &[("patch:8 Warning", "selects no machine")]),
@@ -351,22 +351,22 @@ async fn a_file_in_a_folder_is_named_only_if_it_matters() {
         (
             "key.txt",
             b"# created\nAGE-SECRET-KEY-1HUNTER2\n".to_vec(),
-            Some(("2 Warning", "private key")),
+            Some(("2 Error", "private key")),
         ),
         (
             "tls.key",
             b"-----BEGIN PRIVATE KEY-----\nHUNTER2".to_vec(),
-            Some(("1 Warning", "private key")),
+            Some(("1 Error", "private key")),
         ),
         (
             "talosconfig",
             talosconfig.into(),
-            Some(("1 Warning", "not encrypted")),
+            Some(("1 Error", "not encrypted")),
         ),
         (
             ".talosconfig",
             talosconfig.into(),
-            Some(("1 Warning", "not encrypted")),
+            Some(("1 Error", "not encrypted")),
         ),
         (
             "time.yaml.tmpl",
@@ -388,7 +388,7 @@ async fn a_file_in_a_folder_is_named_only_if_it_matters() {
         (
             "other.yaml",
             latin1(talosconfig),
-            Some(("2 Warning", "not encrypted")),
+            Some(("2 Error", "not encrypted")),
         ),
         (
             "time.yaml",
@@ -576,7 +576,7 @@ async fn an_unknown_field_of_the_kubelet_warns_unless_the_annotation_names_it() 
 }
 
 #[tokio::test]
-async fn what_talos_will_reject_is_one_warning() {
+async fn what_talos_will_reject_is_one_error() {
     let patch = |name: &str, source: &str| {
         format!(
             "---\napiVersion: ichor.maesh.dev/v1alpha1\nkind: TalosConfigPatch\nmetadata: {{name: {name}}}\n\
@@ -600,6 +600,102 @@ async fn what_talos_will_reject_is_one_warning() {
         assert!(!found.concat().contains("hunter2"), "{found:?}");
         found.retain(|finding| finding.contains("Talos will reject"));
         assert_found(&found, &[("patch:", want)]);
-        assert!(found[0].contains(" Warning "), "{found:?}");
+        assert!(found[0].contains(" Error "), "{found:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_rejection_is_an_error_unless_a_machine_or_a_secret_may_disprove_it() {
+    let time = "machine:\n      time:\n        servers: [time.example.com]";
+    let etcd = PATCH.replace(time, "cluster: {etcd: {advertisedSubnets: [10.5.0.0/24]}}");
+    let keyless = PATCH.replace(
+        time,
+        "{apiVersion: v1alpha1, kind: WireguardConfig, name: wg0}",
+    );
+    let too_new = PATCH.replace(
+        time,
+        "{apiVersion: v1alpha1, kind: SysctlConfig, params: {vm.a: '1'}}",
+    );
+    let adopted = etcd.replace(
+        "name: time",
+        "name: time, labels: {ichor.maesh.dev/adopted: prod}",
+    );
+    let for_workers = etcd.replace("  patch:", "  target: {role: worker}\n  patch:");
+    let unread = "---\napiVersion: ichor.maesh.dev/v1alpha1\nkind: TalosConfigPatch\nmetadata: {name: vpn}\n\
+                  spec: {clusterRef: {name: prod}, secretRef: {name: vpn}}\n";
+    for (machine, patches, want) in [
+        ("", for_workers, " Error "),
+        (MACHINE, etcd + unread, " Error "),
+        (MACHINE, too_new, " Error "),
+        (MACHINE, keyless.clone(), " Error "),
+        (MACHINE, keyless + unread, " Warning "),
+        (MACHINE, adopted, " Warning "),
+    ] {
+        let found = findings(&files(CLUSTER, machine, &patches)).await;
+        assert_found(&found, &[("patch:", want)]);
+        assert!(found[0].contains("reject"), "{found:?}");
+    }
+}
+
+/// [never-show-secrets]
+#[tokio::test]
+async fn a_secret_is_an_error_only_in_a_file_that_git_would_commit() {
+    let login = |value: &str| {
+        PATCH.replace(
+            "time:\n        servers: [time.example.com]",
+            &format!("env:\n        PASSWORD: {value}"),
+        )
+    };
+    let values =
+        "  cni: {provider: cilium, cilium: {version: v1.20.0, values: 'a: {token: hunter2}'}}\n";
+    let secret = |data: &str| format!("kind: Secret\nstringData: {data}\n");
+    for (text, is_leak) in [
+        (login("hunter2"), true),
+        (login("${PASSWORD}"), false),
+        (login("'' # hunter2"), false),
+        (format!("{}{values}", CLUSTER.replace("prod", "lab")), true),
+        ("machine: {env: {TS_AUTHKEY: hunter2}}".to_owned(), true),
+        (
+            "machine: {env: {TS_AUTHKEY: 'ENC[a]'}}\nsops: {mac: x}".to_owned(),
+            false,
+        ),
+        ("certs: {os: {key: hunter2}}".to_owned(), true),
+        (secret("{bundle: hunter2}"), true),
+        (secret("{bundle: '${BUNDLE}', ca.crt: a}"), false),
+    ] {
+        for ignored in ["", "file.yaml\n"] {
+            let folder = tempfile::tempdir().expect("a folder");
+            for (name, text) in [
+                ("cluster.yaml", CLUSTER),
+                ("file.yaml", &text),
+                (".gitignore", ignored),
+            ] {
+                std::fs::write(folder.path().join(name), text).expect("a file");
+            }
+            let found = findings(&read(&[folder.path().to_owned()]).expect("files")).await;
+            let found = found.concat();
+            assert_eq!(
+                found.contains(" Error "),
+                is_leak && ignored.is_empty(),
+                "{text}: {found}"
+            );
+            assert!(!found.contains("hunter2"), "{found}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_file_that_git_tracks_is_committed_despite_a_pattern() {
+    let folder = tempfile::tempdir().expect("a folder");
+    std::fs::write(folder.path().join(".gitignore"), "keys.yaml").expect("a file");
+    std::fs::write(folder.path().join("keys.yaml"), "certs: {os: {key: a}}").expect("a file");
+    for (command, want) in [("init", " Warning "), ("add --force keys.yaml", " Error ")] {
+        let git = std::process::Command::new("git")
+            .args(command.split(' '))
+            .current_dir(folder.path())
+            .output();
+        assert!(git.expect("Git").status.success());
+        let found = findings(&read(&[folder.path().to_owned()]).expect("files")).await;
+        assert_found(&found, &[("", want)]);
     }
 }

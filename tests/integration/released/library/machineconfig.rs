@@ -56,7 +56,7 @@ methods!(Trust: has read);
 fields!(Trust: accepted issuing);
 methods!(Typos: empty_item first first_added of);
 fields!(UnknownSetting<'_>: path value);
-variants!(Weight: Advice Dependent Incomplete Invalid);
+variants!(Weight: Advice Dependent Incomplete Invalid Lacking Rejected);
 const _: fn(Vec<&'static Patch>) -> Concealed = Concealed::of;
 fn _try_after(patch: &Patch) -> Option<Result<Trial, Error>> { patch.try_after([patch], "", true) }
 
