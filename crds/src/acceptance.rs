@@ -9,7 +9,7 @@ use std::fmt;
 /// A setting with the new value that Ichor may send to machines.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, KubeSchema)]
 pub struct Acceptance {
-    /// Kind of a risky change: "endpoint", "removeAddress", "sharedAddress", "cni", "kubePrism", "diskEncryption", "hostname", "closedPort" (stop checking that the Kubernetes API is reachable), "closedToPods" (a firewall blocks Ichor's Pods), "outsideSubnets" (etcd or kubelet subnets match no address), "withoutVIP", "withoutTry" (no try mode), "tryAgain" (resend a failed change), "nextBoot" (discard a staged configuration), "untestedTalos", "pruned" (all patches from Git were deleted), "otherSettings" (changes too many to list), or the path of a setting as "ichor config diff" prints it. For a failed preflight check of an operation: "overlay", "removeFromImage", "lastHealthyNode", "closedBudget" (a PodDisruptionBudget allows no eviction), "lastReplica", "blockingPod", "cephWarning" or "failingController".
+    /// Kind of a risky change: "endpoint", "removeAddress", "sharedAddress", "cni", "kubePrism", "hostDNS" (CoreDNS loses the resolver of the host), "nameServers" (CoreDNS loses a name server), "diskEncryption", "hostname", "closedPort" (stop checking that the Kubernetes API is reachable), "closedToPods" (a firewall blocks Ichor's Pods), "outsideSubnets" (etcd or kubelet subnets match no address), "withoutVIP", "withoutTry" (no try mode), "tryAgain" (resend a failed change), "nextBoot" (discard a staged configuration), "untestedTalos", "pruned" (all patches from Git were deleted), "otherSettings" (changes too many to list), or the path of a setting as "ichor config diff" prints it. For a failed preflight check of an operation: "overlay", "removeFromImage", "lastHealthyNode", "closedBudget" (a PodDisruptionBudget allows no eviction), "lastReplica", "blockingPod", "cephWarning" or "failingController".
     #[schemars(length(min = 1, max = 512))]
     pub setting: String,
     /// Value of the setting, such as https://10.5.0.3:6443 for a new endpoint.
@@ -29,6 +29,10 @@ impl Acceptance {
     pub const CNI: &str = "cni";
     /// KubePrism gets another port or is switched off. The value is the new port, or `off`.
     pub const KUBE_PRISM: &str = "kubePrism";
+    /// The resolver of the host stops serving CoreDNS. The value is `off`.
+    pub const HOST_DNS: &str = "hostDNS";
+    /// A name server that CoreDNS asks directly is removed. The value lists the new name servers.
+    pub const NAME_SERVERS: &str = "nameServers";
     /// The encryption of a volume changes. The value names the volume and its kinds of keys, such
     /// as `STATE=nodeID,tpm`.
     pub const DISK_ENCRYPTION: &str = "diskEncryption";

@@ -64,7 +64,7 @@ pub use identity::{IdentityMatch, MachineIdentity};
 pub use machine::{
     Approval, ImageRecord, Install, InstallationRecord, MachineAddressing, MachineNetwork,
     MachineRole, RebootRecord, Route, SettingsRecord, Taint, TalosMachine, TalosMachineSpec,
-    TalosMachineStatus, TrialRecord, TryRecord, UnprovenChange,
+    TalosMachineStatus, TimeServersRecord, TrialRecord, TryRecord, UnprovenChange,
 };
 pub use meta::{LocalReference, condition};
 pub use node_labels::{NODE_ROLE, is_worker_role, kubelet_may_set};

@@ -18,6 +18,14 @@ pub(super) const KUBE_PRISM_WARNING: &str = "The CNI and kube-proxy keep using t
     ichor upgrade manifests, or change the port in the values of your own CNI. Then restart kube-proxy, if you use it: \
     kubectl rollout restart daemonset/kube-proxy -n kube-system";
 
+/// The warning for the loss of the host's resolver. A Pod keeps the resolvers that it started with.
+const HOST_DNS_WARNING: &str = "Running CoreDNS Pods keep forwarding to the host's DNS, so external names fail. When all machines have the change, run \
+    kubectl rollout restart deployment/coredns -n kube-system";
+
+/// The warning for the removal of a name server that CoreDNS asks directly.
+const NAME_SERVER_WARNING: &str = "Running CoreDNS Pods keep using the old name servers. When all machines have the change, run \
+    kubectl rollout restart deployment/coredns -n kube-system";
+
 /// The arguments of the API server that Talos sets to the cluster endpoint, unless `extraArgs` has
 /// them (`control_plane_final.go`).
 const TOKEN_ARGUMENTS: [&str; 2] = [ISSUER, AUDIENCES];
@@ -54,6 +62,15 @@ pub fn warning(change: &RiskyChange, contract: &str) -> Option<String> {
         }
         Acceptance::HOSTNAME => Some(node_warning(old_node(change))),
         Acceptance::KUBE_PRISM => Some(KUBE_PRISM_WARNING.to_owned()),
+        _ => dns_warning(change),
+    }
+}
+
+/// Returns the warning for a change that takes a resolver away from CoreDNS.
+pub(super) fn dns_warning(change: &RiskyChange) -> Option<String> {
+    match change.setting.as_str() {
+        Acceptance::HOST_DNS => Some(HOST_DNS_WARNING.to_owned()),
+        Acceptance::NAME_SERVERS => Some(NAME_SERVER_WARNING.to_owned()),
         _ => None,
     }
 }

@@ -41,6 +41,8 @@ pub fn spelling_suggestion(entry: &Acceptance) -> Option<&'static str> {
         Acceptance::SHARED_ADDRESS,
         Acceptance::CNI,
         Acceptance::KUBE_PRISM,
+        Acceptance::HOST_DNS,
+        Acceptance::NAME_SERVERS,
         Acceptance::DISK_ENCRYPTION,
         Acceptance::HOSTNAME,
         Acceptance::CLOSED_PORT,
@@ -92,7 +94,7 @@ mod tests {
     #[test]
     fn an_entry_stands_if_a_check_keeps_reading_it() {
         let standing = "closedPort sharedAddress untestedTalos withoutVIP overlay removeFromImage lastHealthyNode closedBudget";
-        let once = "endpoint removeAddress cni kubePrism diskEncryption hostname tryAgain nextBoot otherSettings machine.sysctls.a";
+        let once = "endpoint removeAddress cni kubePrism hostDNS nameServers diskEncryption hostname tryAgain nextBoot otherSettings machine.sysctls.a";
         for (settings, lifetime) in [(standing, Lifetime::Standing), (once, Lifetime::OneChange)] {
             for setting in settings.split(' ') {
                 assert_eq!(

@@ -1,17 +1,12 @@
-//! Warns about changes that interrupt the cluster while every machine stays healthy, so that no
-//! health check would report them. Ichor restarts no Pod itself.
+//! Finds changes that interrupt the cluster while every machine stays healthy, so that no health
+//! check would report them. Ichor restarts no Pod itself.
 
 use super::lookup::{MAIN, find};
-use super::risks::is_of_api_server;
-use ichor_machineconfig::{Config, Difference};
+use super::risks::{NONE, is_of_api_server};
+use ichor_crds::{Acceptance, RiskyChange};
+use ichor_machineconfig::{Config, Difference, Part};
 use serde_json::Value;
 use std::collections::BTreeSet;
-
-const DNS_WARNING: &str = "running CoreDNS Pods keep forwarding to the host's DNS, so external names fail. When all machines have the change, run \
-    kubectl rollout restart deployment/coredns -n kube-system";
-
-const NAME_SERVER_WARNING: &str = "running CoreDNS Pods keep using the old name servers. When all machines have the change, run \
-    kubectl rollout restart deployment/coredns -n kube-system";
 
 const API_SERVER_WARNING: &str = "the only API server restarts with this change, so the Kubernetes API is down for about a minute";
 
@@ -19,14 +14,35 @@ const API_SERVER_WARNING: &str = "the only API server restarts with this change,
 /// server's Pod (`k8s/render_config_static_pods.go`), so that Pod restarts with them.
 const SCHEDULER_PATHS: [&str; 2] = ["cluster.scheduler", "KubeSchedulerConfig"];
 
-/// Returns a warning if the change removes a resolver that CoreDNS uses: that of the host, or else
-/// a name server. A Pod gets the addresses of its resolvers when it starts, and keeps them.
-pub(crate) fn dns_warning(before: &Config, after: &Config) -> Option<&'static str> {
+/// Returns the acceptance for a change that takes a resolver away from CoreDNS: that of the host, or
+/// else a name server [accept-risky-changes]. A Pod gets the addresses of its resolvers when it
+/// starts, and keeps them. Talos removes the address of the host's resolver as soon as the
+/// forwarding ends (`network/hostdns_config.go`).
+///
+/// The acceptance names no old server, because nothing shows any more whether it came from a Secret.
+pub(super) fn lost_resolver(before: &Config, after: &Config) -> Option<Acceptance> {
     if serves_core_dns(before) {
-        return (!serves_core_dns(after)).then_some(DNS_WARNING);
+        return (!serves_core_dns(after)).then(|| Acceptance::new(Acceptance::HOST_DNS, "off"));
     }
-    let keeps_all = name_servers(before).is_subset(&name_servers(after));
-    (!keeps_all).then_some(NAME_SERVER_WARNING)
+    let servers = name_servers(after);
+    if name_servers(before).is_subset(&servers) {
+        return None;
+    }
+    let value = if servers.is_empty() {
+        NONE.to_owned()
+    } else {
+        Vec::from_iter(servers).join(",")
+    };
+    Some(Acceptance::new(Acceptance::NAME_SERVERS, value))
+}
+
+/// Whether a part of an update may be the cause of its [`lost_resolver`].
+pub(crate) fn may_lose_resolver(part: &Part, lost: &RiskyChange) -> bool {
+    if lost.setting == Acceptance::HOST_DNS {
+        part.path.contains("hostDNS")
+    } else {
+        part.path.contains("nameservers") && part.before.is_some()
+    }
 }
 
 /// Returns the configured name servers, in the old and the new format.
@@ -72,6 +88,10 @@ mod tests {
         patch.apply(&config).expect("it applies")
     }
 
+    fn lost(before: &Config, after: &Config) -> Option<String> {
+        lost_resolver(before, after).map(|entry| format!("{}={}", entry.setting, entry.value))
+    }
+
     #[test]
     fn only_the_end_of_forwarding_needs_a_restart_of_core_dns() {
         let old = |text| format!("machine: {{features: {{hostDNS: {text}}}}}");
@@ -87,15 +107,16 @@ mod tests {
             ("v1.14", new("{enabled: false, forwardKubeDNSToHost: false}"), true),
             ("v1.14", new("{resolveMemberNames: true}"), false),
         ];
-        for (contract, text, warns) in cases {
+        for (contract, text, is_lost) in cases {
             let default = sample(contract, true).expect("a sample");
             let changed = patched(contract, &text);
-            assert_eq!(dns_warning(&default, &changed).is_some(), warns, "{text}");
-            assert_eq!(dns_warning(&changed, &changed), None, "{text}");
-            assert_eq!(dns_warning(&changed, &default), None, "{text}");
+            let want = is_lost.then(|| "hostDNS=off".to_owned());
+            assert_eq!(lost(&default, &changed), want, "{text}");
+            assert_eq!(lost(&changed, &changed), None, "{text}");
+            assert_eq!(lost(&changed, &default), None, "{text}");
         }
         let [old, new] = ["v1.13", "v1.14"].map(|it| sample(it, true).expect("a sample"));
-        assert_eq!(dns_warning(&old, &new), None, "a move to the new format");
+        assert_eq!(lost(&old, &new), None, "a move to the new format");
     }
 
     #[test]
@@ -113,15 +134,15 @@ mod tests {
             patched("v1.14", &text)
         };
         let (first, second) = ("192.0.2.1", "192.0.2.2");
-        for (case, before, after, warns) in [
+        for (case, before, after, is_lost) in [
             ("replaced", old(false, first), old(false, second), true),
             ("replaced in a document", new(first), new(second), true),
             ("moved to a document", old(false, first), new(first), false),
             ("added", old(false, ""), old(false, first), false),
             ("forwarded", old(true, first), old(true, second), false),
         ] {
-            let want = warns.then_some(NAME_SERVER_WARNING);
-            assert_eq!(dns_warning(&before, &after), want, "{case}");
+            let want = is_lost.then(|| format!("nameServers={second}"));
+            assert_eq!(lost(&before, &after), want, "{case}");
         }
     }
 

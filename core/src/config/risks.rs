@@ -1,9 +1,10 @@
 //! Finds the parts of a change that could cut off a machine or its cluster [accept-risky-changes]
 //! [try-network-changes]. A *part* is a single setting that the change adds, edits or removes.
 
-use super::consequences::{KUBE_PRISM_WARNING, node_warning, old_node, token_warning};
+use super::consequences::{KUBE_PRISM_WARNING, dns_warning, node_warning, old_node, token_warning};
 use super::lookup::{MAIN, find};
 use super::reach::{blocked_pod_network, runs_ichor, subnets_losing_address};
+use super::restarts::lost_resolver;
 use super::subnets::SubnetList;
 use super::untried::Untried;
 use crate::MachineExt as _;
@@ -18,7 +19,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 /// The value of a setting that is removed, as in a diff.
-const NONE: &str = "(none)";
+pub(super) const NONE: &str = "(none)";
 
 /// The maximum length that the CRDs allow for the setting and the values of a risky change.
 const TEXT_LENGTH_MAX: usize = 512;
@@ -76,6 +77,9 @@ pub struct Risks {
     guarded: Vec<RiskyChange>,
     /// The new lists of subnets, each with the acceptance that it needs if it selects no address.
     pub subnets: Vec<(SubnetList, RiskyChange)>,
+    /// The loss of a resolver that running CoreDNS Pods use. It needs an acceptance unless the machine
+    /// reboots into the change, which restarts its Pods.
+    pub resolver: Option<RiskyChange>,
     /// The fields of the secrets bundle that have other values on the machine.
     pub keys: Vec<&'static str>,
     /// A hash of the new links, routes and firewall, if they change.
@@ -93,8 +97,8 @@ pub struct Risks {
     pub moves_to: Option<IpAddr>,
     /// Whether the firewall opens the Talos API to Pods again.
     pub opens_to_pods: bool,
-    /// Warnings about what a new endpoint, a lost token issuer, a new Node name or a new port of
-    /// KubePrism breaks, each with its remedy.
+    /// Warnings about what a new endpoint, a lost token issuer, a new Node name, a new port of
+    /// KubePrism or a lost resolver breaks, each with its remedy.
     pub warnings: Vec<String>,
 }
 
@@ -139,6 +143,8 @@ impl Risks {
             warnings.push(KUBE_PRISM_WARNING.to_owned());
             always_to_accept.push(new_port);
         }
+        let resolver = lost_resolver(current, rendered).map(|lost| masked_change(lost, concealed));
+        warnings.extend(resolver.as_ref().and_then(dns_warning));
 
         let cut_off = subnets_losing_address(current, rendered, dialled, moves_to.or(dialled));
         let mut subnets = Vec::new();
@@ -184,6 +190,7 @@ impl Risks {
         Self {
             guarded: always_to_accept,
             subnets,
+            resolver,
             keys: replaced_keys(current, rendered),
             network: (!network_changes.is_empty()).then_some(network),
             untried_network: Untried::of(network_changes, exact_network_changes),
@@ -276,8 +283,8 @@ fn replaced_cluster_settings(current: &Config, rendered: &Config) -> Vec<RiskyCh
         .collect()
 }
 
-/// Turns a required acceptance into a change. Its value is masked if any subnet in the value comes
-/// from a Secret.
+/// Turns a required acceptance into a change. Its value is masked if any subnet or address in the
+/// value comes from a Secret.
 fn masked_change(entry: Acceptance, concealed: &Concealed) -> RiskyChange {
     let mut value = entry.value;
     if value.split(['=', ',']).any(|part| concealed.contains(part)) {

@@ -108,9 +108,10 @@ impl Predictor {
             change.unknown.push(UNKNOWN_INSTALL_DISK.to_owned());
         }
         change.warnings.extend_from_slice(&update.risks.warnings);
-        change
-            .warnings
-            .extend(self.restart_warnings(machine, edit, &differences));
+        if machine.is_control_plane() && self.control_planes.len() == 1 {
+            let restart = restarts::api_server_warning(&differences);
+            change.warnings.extend(restart.map(str::to_owned));
+        }
         change
             .warnings
             .extend(timing::notes(Topic::Disk, edit.objects, &differences));
@@ -183,21 +184,6 @@ impl Predictor {
             change.reboot
         };
         change.timing = self.timing_notes(&change.upgrades, delivery, edit, &differences);
-    }
-
-    /// Returns the warnings about Pods that the change restarts, or that need a restart.
-    fn restart_warnings(
-        &self,
-        machine: &TalosMachine,
-        edit: &Edit<'_>,
-        differences: &[Difference],
-    ) -> Vec<String> {
-        let [current, next] = edit.configs;
-        let mut warnings = Vec::from_iter(restarts::dns_warning(current, next));
-        if machine.is_control_plane() && self.control_planes.len() == 1 {
-            warnings.extend(restarts::api_server_warning(differences));
-        }
-        warnings.into_iter().map(str::to_owned).collect()
     }
 
     /// Returns the notes that say when the changed settings take effect.

@@ -10,7 +10,7 @@ use ichor_crds::conditions::{
     CHANGE_FAILED, CHANGE_INHERITED, CONTROLLER_WARNING, FAILED_CHECKS, FAILED_PATCHES,
     HAD_NO_NAME_SERVER, UNSAFE_TO_REBOOT, change as reason,
 };
-use ichor_crds::{TalosMachineStatus, UnprovenChange};
+use ichor_crds::{TalosMachineStatus, TimeServersRecord, UnprovenChange};
 use ichor_machineconfig::Part;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use std::collections::BTreeSet;
@@ -36,6 +36,7 @@ impl LastChange {
             checks: Checks {
                 failed: read_condition(status, FAILED_CHECKS, decode_checks),
                 had_no_name_server: read_condition(status, HAD_NO_NAME_SERVER, |_| ()),
+                time_servers: status.time_servers.unwrap_or_default(),
                 controller_warning: read_condition(status, CONTROLLER_WARNING, |warning| {
                     ControllerWarning {
                         reason: warning.reason.clone(),
@@ -67,7 +68,7 @@ impl LastChange {
             may_be_inherited: _,
         } = self;
         record.encode(status);
-        checks.encode(&mut status.conditions);
+        checks.encode(status);
         write(
             &mut status.conditions,
             UNSAFE_TO_REBOOT,
@@ -101,7 +102,10 @@ impl Record {
 }
 
 impl Checks {
-    fn encode(self, conditions: &mut Vec<Condition>) {
+    fn encode(self, status: &mut TalosMachineStatus) {
+        let is_recorded = self.time_servers != TimeServersRecord::default();
+        status.time_servers = is_recorded.then_some(self.time_servers);
+        let conditions = &mut status.conditions;
         write(
             conditions,
             FAILED_CHECKS,

@@ -1,6 +1,6 @@
 //! The stored form of a machine's last change of configuration.
 //!
-//! The status of a TalosMachine keeps it in four records and six conditions. [`LastChange`] decodes
+//! The status of a TalosMachine keeps it in five records and six conditions. [`LastChange`] decodes
 //! them into one value, and encodes that value again. No other module reads or writes them, except
 //! to display a condition. `docs/development/changes.md` explains the states.
 
@@ -17,7 +17,8 @@ pub use earlier::{
     may_have_inherited_change, may_have_inherited_reboot, note_own_change,
 };
 pub use record::{
-    Checks, Content, ControllerWarning, FailedChecks, Failure, Record, Unproven, Verdict,
+    Checks, Content, ControllerWarning, FailedChecks, Failure, Record, ServerKind, Unproven,
+    Verdict,
 };
 pub use state::{ChangeState, Release};
 pub use stated::{Stamp, Stated};

@@ -2,6 +2,7 @@
 //! what it has broken.
 
 use super::Stated;
+use ichor_crds::TimeServersRecord;
 use ichor_crds::conditions::controller::BREAKS_NEXT_BOOT;
 use ichor_machineconfig::Part;
 use k8s_openapi::jiff::Timestamp;
@@ -137,6 +138,8 @@ pub struct Checks {
     pub failed: Option<Stated<FailedChecks>>,
     /// The condition `HadNoNameServer`: no name server responded even before the change.
     pub had_no_name_server: Option<Stated<()>>,
+    /// The field `status.timeServers`.
+    pub time_servers: TimeServersRecord,
     /// The condition `ControllerWarning`.
     pub controller_warning: Option<Stated<ControllerWarning>>,
 }
@@ -148,6 +151,41 @@ impl Checks {
             .map(|failed| failed.value().clone())
             .unwrap_or_default()
     }
+
+    /// Whether all servers of a kind have stopped responding with one of Ichor's changes.
+    pub fn has_lost(&self, kind: ServerKind) -> bool {
+        match kind {
+            ServerKind::Name => self
+                .failed
+                .as_ref()
+                .is_some_and(|failed| failed.value().name_servers),
+            ServerKind::Time => self.time_servers.lost == Some(true),
+        }
+    }
+
+    /// Whether the check before the last change of a kind of servers has not found them silent.
+    /// Releases up to 0.11.0 made no such check of time servers, so their changes are not blamed.
+    pub fn may_have_had(&self, kind: ServerKind) -> bool {
+        match kind {
+            ServerKind::Name => self.had_no_name_server.is_none(),
+            ServerKind::Time => self.time_servers.silent_before == Some(false),
+        }
+    }
+}
+
+/// The servers that a machine needs, but without which Talos stays ready.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ServerKind {
+    /// Name servers.
+    Name,
+    /// NTP servers and PTP devices.
+    Time,
+}
+
+impl ServerKind {
+    /// All kinds. Name servers come first, because their silence also silences a time server that
+    /// has a host name.
+    pub const ALL: [Self; 2] = [Self::Name, Self::Time];
 }
 
 /// What Ichor's changes have broken on a machine.

@@ -7,15 +7,15 @@ use super::others::{self, Live};
 use super::process::{Process, cluster_of, uid};
 use super::reader::{ReadOn, Reader};
 use super::turns::with_rollout;
-use super::{stored, timers};
+use super::{servers, stored, timers};
 use crate::MachineExt as _;
-use crate::last_change::{Content, is_trying, unproven_content};
+use crate::last_change::{Content, ServerKind, is_trying, unproven_content};
 use crate::machines::{
-    Connection, Facts, Fetched, FirstRender, NameServers, Reading, Servers, add_defects,
-    has_unready_volumes, lacks_configuration, may_have_moved, needs_comparison,
-    needs_controller_log, needs_evidence, needs_failed_patches, needs_links, needs_name_servers,
-    needs_name_servers_first, needs_node, needs_render, needs_servers, needs_subnets,
-    needs_volumes, responds_unhealthy, tried_address,
+    Connection, Facts, Fetched, FirstRender, Reading, Servers, add_defects, has_unready_volumes,
+    lacks_configuration, may_have_moved, needs_comparison, needs_controller_log, needs_evidence,
+    needs_failed_patches, needs_links, needs_node, needs_render, needs_server_baseline,
+    needs_server_check, needs_servers, needs_subnets, needs_volumes, responds_unhealthy,
+    tried_address,
 };
 use ichor_crds::TalosMachine;
 use std::time::Duration;
@@ -135,8 +135,10 @@ async fn add_health<R: Reader>(
     if needs_controller_log(facts) {
         facts.checks.controller_log = process.controller_log(running).await;
     }
-    if needs_name_servers(facts) {
-        facts.checks.name_servers = process.name_servers(running).await;
+    for kind in ServerKind::ALL {
+        if needs_server_check(facts, kind) {
+            servers::add_check(process, facts, running, kind).await;
+        }
     }
     if needs_volumes(facts) {
         facts.checks.volumes = Some(process.volumes(running).await);
@@ -207,21 +209,17 @@ async fn add_change_checks<R: Reader>(
     let Connection::Running(running) = connection else {
         return;
     };
-    if facts.checks.name_servers == NameServers::NotNeeded && needs_name_servers_first(facts) {
-        facts.checks.name_servers = process.name_servers(running).await;
+    for kind in ServerKind::ALL {
+        if facts.checks.servers(kind) == Servers::NotNeeded
+            && (needs_server_baseline(facts, kind) || needs_servers(facts))
+        {
+            servers::add_check(process, facts, running, kind).await;
+        }
     }
     if needs_links(facts) {
         facts.checks.links = Fetched::from_attempt(process.links(running).await.ok().flatten());
     }
     if needs_subnets(facts) {
         facts.checks.subnets = Some(process.subnets(running, &facts.machine).await);
-    }
-    if needs_servers(facts) {
-        facts.checks.servers = Some(
-            process
-                .servers(running)
-                .await
-                .unwrap_or(Servers::NotChecked),
-        );
     }
 }

@@ -4,7 +4,7 @@
 use crate::common::digest::{Digest, digest};
 use crate::common::memory::Memory;
 use crate::last_change::LastChange;
-use crate::machines::{Rollout, RunningConfiguration, Turn};
+use crate::machines::{Rollout, RunningConfiguration, Servers, Turn};
 use ichor_crds::TalosMachineStatus;
 use k8s_openapi::jiff::Timestamp;
 use std::collections::HashMap;
@@ -85,6 +85,8 @@ pub struct Remembered {
     pub decided: u32,
     /// The last reading of the machine's Kubernetes Node.
     pub node: Option<NodeReading>,
+    /// The last check of the machine's time servers.
+    pub time_servers: Option<Box<TimeReading>>,
     /// Identifies the schematic that was registered for the machine's first installation, together
     /// with the Image Factory and the Talos version.
     pub registered: Option<Box<str>>,
@@ -173,6 +175,26 @@ impl NodeReading {
     pub fn is_due(&self, state: Digest, has_settings: bool, now: Instant) -> bool {
         let is_late = now.saturating_duration_since(self.at) >= NODE_RECHECK;
         self.state != state || (is_late && (has_settings || !self.is_clean))
+    }
+}
+
+/// The last check of the time servers of a machine.
+#[derive(Clone, Copy, Debug)]
+pub struct TimeReading {
+    /// Identifies the boot and the running configuration of the machine.
+    pub state: Digest,
+    /// When the check ended.
+    pub at: Instant,
+    /// What the check has found.
+    pub result: Servers,
+}
+
+impl TimeReading {
+    /// Whether a server has responded so recently that it need not be asked again. A response
+    /// expires well within the `settle` time, because the first check after a change may still have
+    /// reached the old servers.
+    pub fn still_responds(&self, now: Instant, settle: Duration) -> bool {
+        self.result == Servers::Responding && now.saturating_duration_since(self.at) < settle / 3
     }
 }
 
@@ -265,7 +287,24 @@ mod tests {
     }
 
     #[test]
+    fn only_a_recent_response_of_a_time_server_is_reused() {
+        let at = Instant::now();
+        for (result, seconds, want) in [
+            (Servers::Responding, 5, true),
+            (Servers::Responding, 30, false),
+            (Servers::Silent, 5, false),
+            (Servers::Unreadable, 5, false),
+        ] {
+            let state = digest("a");
+            let reading = TimeReading { state, at, result };
+            let now = at + Duration::from_secs(seconds);
+            let is_reused = reading.still_responds(now, Duration::from_mins(1));
+            assert_eq!(is_reused, want, "{result:?} after {seconds} s");
+        }
+    }
+
+    #[test]
     fn a_machine_needs_little_memory() {
-        assert!(size_of::<Remembered>() <= 256);
+        assert!(size_of::<Remembered>() <= 264);
     }
 }

@@ -13,12 +13,13 @@ mod others;
 mod process;
 mod reader;
 mod report;
+mod servers;
 mod stored;
 mod timers;
 mod turns;
 mod writer;
 
-pub use memory::{NodeReading, Remembered, SharedMemory, Timer};
+pub use memory::{NodeReading, Remembered, SharedMemory, TimeReading, Timer};
 pub use process::{Process, cluster_of, uid};
 pub use reader::{Compared, FirstConfiguration, ReadOn, Reader, Unread};
 pub use timers::age;

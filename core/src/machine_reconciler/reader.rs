@@ -7,8 +7,8 @@ use crate::config::configuration::Rendered;
 use crate::config::links::{Links, Network};
 use crate::last_change::Content;
 use crate::machines::{
-    Comparison, Connection, ControllerLog, DryRun, Evidence, Facts, FirstRender, Leader,
-    NameServers, Reading, Servers,
+    Comparison, Connection, ControllerLog, DryRun, Evidence, Facts, FirstRender, Leader, Reading,
+    Servers,
 };
 use crate::talos::calls::ReadFailure;
 use crate::talos::controllers::Subnets;
@@ -73,10 +73,11 @@ pub trait Reader: Process {
     async fn controller_log(&self, connection: &Self::Running) -> ControllerLog;
 
     /// Checks from the machine whether its name servers respond.
-    async fn name_servers(&self, connection: &Self::Running) -> NameServers;
+    async fn name_servers(&self, connection: &Self::Running) -> Servers;
 
-    /// Checks from the machine whether its name servers and its time servers respond.
-    async fn servers(&self, connection: &Self::Running) -> Result<Servers, Unread>;
+    /// Checks from the machine whether its time servers respond. A query may get lost, so it is
+    /// repeated, unless the servers `were_silent` at the last check.
+    async fn time_servers(&self, connection: &Self::Running, were_silent: bool) -> Servers;
 
     /// Compares the links of a machine with those in its configuration.
     async fn links(&self, connection: &Self::Running) -> Result<Option<Links>, Unread>;

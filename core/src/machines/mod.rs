@@ -24,11 +24,9 @@ mod upkeep;
 pub use crate::talos::address::{addresses, is_spec_endpoint};
 pub use crate::talos::membership::{health, is_locked_out, is_powered_off, is_running, node_of};
 pub use change::acceptance::needs_subnet_check;
-pub use change::defects::{
-    add_defects, is_known_not_to_boot, needs_controller_log, needs_name_servers,
-    needs_name_servers_first,
-};
+pub use change::defects::{add_defects, is_known_not_to_boot, needs_controller_log};
 pub use change::reboot::reboot_since;
+pub use change::servers::{needs_server_baseline, needs_server_check};
 pub use change::settings::first_settings_record;
 pub(crate) use change::tries::risks_only_kubelet;
 pub use change::tries::{may_miss_try, tried_address, tries_api_server, tries_kubelet};
@@ -41,7 +39,7 @@ pub use facts::identity::{describe_new_hardware, has_other_parts, is_same, recog
 pub use facts::keys::{control_plane_keys, keys_differ, keys_hash};
 pub use facts::moved::{may_have_moved, other_addresses};
 pub use facts::{
-    ControlPlaneSettings, ControllerLog, Discovered, Evidence, Facts, Leader, NameServers, Reading,
+    ControlPlaneSettings, ControllerLog, Discovered, Evidence, Facts, Leader, Reading,
     RebootProgress, Running, RunningConfiguration, Servers, Stored, Trace, Trial, Waiting,
     configures_machines, is_rolling, lacks_configuration,
 };

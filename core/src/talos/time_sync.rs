@@ -36,6 +36,16 @@ pub(crate) fn has_setting(path: &str) -> bool {
     path.starts_with("machine.time") || path.starts_with("TimeSyncConfig")
 }
 
+/// Returns the NTP servers and PTP devices that a configuration names.
+pub(crate) fn servers(config: &Config) -> impl Iterator<Item = &str> {
+    let time = settings(config);
+    ["/servers", "/ntp/servers", "/ptp/devices"]
+        .into_iter()
+        .filter_map(move |list| time?.pointer(list)?.as_array())
+        .flatten()
+        .filter_map(Value::as_str)
+}
+
 /// Returns the document `TimeSyncConfig`, or else `machine.time`. Talos does not merge the two.
 fn settings(config: &Config) -> Option<&Value> {
     let document = |kind: &str| {

@@ -5,8 +5,8 @@ mod status;
 
 pub use network::{MachineAddressing, MachineNetwork, Route};
 pub use status::{
-    ImageRecord, InstallationRecord, RebootRecord, SettingsRecord, TalosMachineStatus, TrialRecord,
-    TryRecord, UnprovenChange,
+    ImageRecord, InstallationRecord, RebootRecord, SettingsRecord, TalosMachineStatus,
+    TimeServersRecord, TrialRecord, TryRecord, UnprovenChange,
 };
 
 use crate::{DriftPolicy, LocalReference, MachineIdentity};

@@ -129,6 +129,9 @@ pub struct TalosMachineStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 128))]
     pub rebooted_by_change: Option<String>,
+    /// Results of the checks of the time servers around a change of the time settings. Ichor removes this field when the machine has stayed healthy with the change, or with its correction.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub time_servers: Option<TimeServersRecord>,
     /// Conditions. "Healthy" is true while the machine works, and "Ready" if it also runs its declared configuration.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 32))]
@@ -185,6 +188,18 @@ pub struct TrialRecord {
     /// Whether the configuration change being tested may repair a control plane that is down. Such control planes get the change without waiting for each other.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub repairs: Option<bool>,
+}
+
+/// Record of the checks of a machine's time servers around a change of them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct TimeServersRecord {
+    /// Whether all time servers were silent before the change. Silent servers fail the change only if this is false.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub silent_before: Option<bool>,
+    /// Whether all time servers have stopped responding with the change. The machine is then unhealthy until one responds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lost: Option<bool>,
 }
 
 /// Record of a configuration that is sent in Talos's mode "try".

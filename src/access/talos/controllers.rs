@@ -3,6 +3,7 @@
 
 use super::failure::ReadError;
 use super::machines::{Machine, Machines};
+use super::time_servers::{TIME_CHECK_TIMEOUT, TIME_QUERIES, stay_silent};
 use crate::access::clusters::Managed;
 use ichor_core::common::text::field;
 use ichor_core::config::links::{Address, Link, Network};
@@ -24,13 +25,6 @@ const READ_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time to wait after a controller has restarted. A controller that cannot use the configuration
 /// fails again within this time.
 const RESTART_GRACE: Duration = Duration::from_secs(1);
-/// Number of failed queries after which a time server is dead. NTP uses UDP, so a query may get lost.
-const TIME_QUERIES: usize = 3;
-/// Time between two queries. Public time servers limit clients that ask more often.
-const TIME_QUERY_INTERVAL: Duration = Duration::from_secs(2);
-/// Time limit for the check of the time servers. Talos waits five seconds for each response, and
-/// may first have to look up the server's name.
-const TIME_CHECK_TIMEOUT: Duration = Duration::from_secs(40);
 /// The message for any failed read. It quotes neither Talos's error nor the log.
 const UNREADABLE: &str = "Talos's log controller-runtime or the configuration cannot be read";
 
@@ -132,15 +126,11 @@ async fn check_time_servers(
     if !needs_time_servers(machine, &running, next.as_ref()) {
         return Ok(TimeServers::NoProblemFound);
     }
-    for query in 0..TIME_QUERIES {
-        if query > 0 {
-            tokio::time::sleep(TIME_QUERY_INTERVAL).await;
-        }
-        if !connection.lacks_time_server().await? {
-            return Ok(TimeServers::NoProblemFound);
-        }
-    }
-    Ok(TimeServers::Silent)
+    Ok(if stay_silent(connection, TIME_QUERIES).await? {
+        TimeServers::Silent
+    } else {
+        TimeServers::NoProblemFound
+    })
 }
 
 fn parse(configuration: Option<String>) -> Option<Config> {

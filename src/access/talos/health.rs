@@ -11,7 +11,7 @@ use futures::future::join_all;
 use ichor_core::cluster::nodes::Capacity;
 use ichor_core::common::text::{field, listed};
 use ichor_core::config::links::Links;
-use ichor_core::machines::{NameServers, Servers};
+use ichor_core::machines::Servers;
 use ichor_core::talos::health::{ApiServer, Etcd, Health, Node};
 use ichor_core::talos::readyz::{Probe, Question};
 use ichor_crds::{MachineRole, TalosMachine};
@@ -24,23 +24,12 @@ impl Machine {
         Ok(self.connection.kubelet_healthy_since().await?)
     }
 
-    /// Checks whether the machine reaches a name server and a time server.
-    pub async fn servers(&self) -> Result<Servers, ReadError> {
-        Ok(if self.connection.lacks_name_server().await? {
-            Servers::NoNameServer
-        } else if self.connection.lacks_time_server().await? {
-            Servers::NoTimeServer
-        } else {
-            Servers::NoProblemFound
-        })
-    }
-
     /// Checks whether the machine reaches a name server.
-    pub async fn name_servers(&self) -> NameServers {
+    pub async fn name_servers(&self) -> Servers {
         match self.connection.lacks_name_server().await {
-            Ok(true) => NameServers::Silent,
-            Ok(false) => NameServers::Responding,
-            Err(_) => NameServers::Unreadable,
+            Ok(true) => Servers::Silent,
+            Ok(false) => Servers::Responding,
+            Err(_) => Servers::Unreadable,
         }
     }
 

@@ -29,6 +29,7 @@ mod readiness;
 mod removal;
 mod restore;
 mod snapshot;
+mod time_servers;
 mod user_volumes;
 mod volumes;
 

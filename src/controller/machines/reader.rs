@@ -12,9 +12,7 @@ use ichor_core::config::configuration::Rendered;
 use ichor_core::config::links::{Links, Network};
 use ichor_core::last_change::Content;
 use ichor_core::machine_reconciler::{Compared, FirstConfiguration, Reader, Unread, uid};
-use ichor_core::machines::{
-    ControllerLog, DryRun, Evidence, Facts, Leader, NameServers, Reading, Servers,
-};
+use ichor_core::machines::{ControllerLog, DryRun, Evidence, Facts, Leader, Reading, Servers};
 use ichor_core::operations::is_over;
 use ichor_core::talos::controllers::Subnets;
 use ichor_core::talos::health::Health;
@@ -80,12 +78,12 @@ impl Reader for Context {
         connection.controller_log().await
     }
 
-    async fn name_servers(&self, connection: &Machine) -> NameServers {
+    async fn name_servers(&self, connection: &Machine) -> Servers {
         connection.name_servers().await
     }
 
-    async fn servers(&self, connection: &Machine) -> Result<Servers, Unread> {
-        Ok(connection.servers().await?)
+    async fn time_servers(&self, connection: &Machine, were_silent: bool) -> Servers {
+        connection.time_servers(were_silent).await
     }
 
     async fn links(&self, connection: &Machine) -> Result<Option<Links>, Unread> {

@@ -414,7 +414,7 @@ pub const WARNINGS: &[(&str, &str, &str, &str)] = &[
     (
         "TalosConfigPatch",
         "findings",
-        "the patch closes the port of the Talos API, deletes a setting that does not exist, gives several machines one address on a link that may be isolated, needs a setting that another object may still add, needs a restart of CoreDNS, has a value that Talos will reject, or has a [doubtful setting](patches.md) of the kubelet, a registry mirror or a file; or the configuration already had a problem",
+        "the patch closes the port of the Talos API, deletes a setting that does not exist, gives several machines one address on a link that may be isolated, needs a setting that another object may still add, has a value that Talos will reject, or has a [doubtful setting](patches.md) of the kubelet, a registry mirror or a file; or the configuration already had a problem",
         "… (and … more)",
     ),
     (

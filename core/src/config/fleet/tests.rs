@@ -451,23 +451,6 @@ fn an_authentication_that_loses_its_limits_of_anonymous_requests_warns() {
 }
 
 #[test]
-fn the_end_of_forwarding_to_the_host_warns_only_for_a_machine_in_the_cluster() {
-    let text =
-        "{apiVersion: v1alpha1, kind: ResolverConfig, hostDNS: {forwardKubeDNSToHost: false}}";
-    let patches = [patch("dns", &Value::Null, text)];
-    let mut machines = machines();
-    assert_eq!(judged(&machines, &patches).notes(), [""; 0]);
-    for machine in &mut machines {
-        machine.status = Some(crate::forecast::running_status(machine, &cluster().spec));
-    }
-    let notes = judged(&machines, &patches).notes();
-    assert!(
-        notes.len() == 1 && notes[0].contains("restart deployment/coredns"),
-        "{notes:?}"
-    );
-}
-
-#[test]
 fn a_variable_may_stand_for_a_mirror_or_a_value_in_toml() {
     let mirror = "machine: {registries: {mirrors: {docker.io: {endpoints: ['${MIRROR}']}}}}";
     for one in [

@@ -10,7 +10,6 @@ use crate::config::lookup::find;
 use crate::config::patch_text::{
     allowed_by, concealed, contract_of, is_unread, typo_warning, with_file_sources,
 };
-use crate::config::restarts::dns_warning;
 use ichor_crds::TalosMachine;
 use ichor_crds::text::bounded;
 use ichor_machineconfig::{
@@ -165,11 +164,8 @@ impl Fleet<'_> {
             }
         }
         let merged = self.merge_warnings(machine, before, after).into_iter();
-        // Only a machine with a Node can run CoreDNS. A check of files alone has no such machine.
-        let stale_dns = dns_warning(before, after).filter(|_| machine.node_name().is_some());
         for text in anonymous_access_warning(before, after)
             .into_iter()
-            .chain(stale_dns.map(str::to_owned))
             .chain(merged)
         {
             push_unique(

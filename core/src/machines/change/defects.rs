@@ -1,31 +1,30 @@
 //! Finds defects: faults that a machine's last change has caused although Talos stays ready
 //! [ask-talos-about-use]. A defect is a failing Talos controller that the next boot needs, or the
-//! silence of all name servers. It makes the machine unhealthy, so the change fails as usual.
+//! silence of all name servers or of all time servers ([`servers`]). It makes the machine unhealthy,
+//! so the change fails as usual.
 //!
 //! A fault that is older than the change is normally not a defect. But a correction always starts
-//! with the fault that it is meant to fix, and must fail if that fault remains. So the condition
-//! `FailedChecks` remembers what Ichor's changes have broken, until the machine is healthy again.
+//! with the fault that it is meant to fix, and must fail if that fault remains. So the status
+//! remembers what Ichor's changes have broken, until the machine is healthy again.
 
 use super::contact::{Arrival, arrival};
+use super::servers;
 use crate::last_change::{
-    ChangeState, Checks, ControllerWarning, FailedChecks, LastChange, Release, Stated,
-    unproven_content,
+    ChangeState, Checks, ControllerWarning, FailedChecks, LastChange, Release, ServerKind, Stated,
 };
-use crate::machines::{ControllerLog, Facts, NameServers, Reading, is_same};
+use crate::machines::{ControllerLog, Facts, Reading, is_same};
 use crate::talos::controllers::{self, Failed, Part, Purpose};
 use crate::talos::membership::health;
 use ichor_crds::conditions::controller as reason;
 use ichor_crds::{TalosMachine, TalosMachineStatus};
-
-/// Path prefixes of the settings for name servers.
-const NAME_SERVER_PATHS: [&str; 2] = ["machine.network.nameservers", "ResolverConfig"];
 
 /// What the defects of a machine mean for its trial.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Usability {
     /// No defect is known.
     Usable,
-    /// The name servers are silent. Like a failed health check, this may be temporary.
+    /// The name servers or the time servers are silent. Like a failed health check, this may be
+    /// temporary.
     Impaired,
     /// A controller has failed and has not yet run with the current configuration, or the log that
     /// would show its recovery is unreadable. Meanwhile, the change neither passes nor fails.
@@ -42,29 +41,7 @@ pub fn needs_controller_log(facts: &Facts) -> bool {
         && (runs_unproven(facts) || checks.failed.is_some() || checks.controller_warning.is_some())
 }
 
-/// Whether the name servers must be checked, because the machine runs an unproven change of them,
-/// or because an earlier change has broken them.
-pub fn needs_name_servers(facts: &Facts) -> bool {
-    let were_changed = unproven_content(&facts.machine)
-        .is_some_and(|change| change.paths().iter().any(|path| is_of_name_servers(path)));
-    is_own_reading(facts)
-        && ((were_changed && runs_unproven(facts)) || stored_defects(&facts.machine).name_servers)
-}
-
-/// Whether the name servers must be checked before the machine gets a change of them. The result
-/// later shows whether they were silent already.
-pub fn needs_name_servers_first(facts: &Facts) -> bool {
-    let is_due = facts.upkeep.iter().any(|upkeep| upkeep.dry_run.is_some());
-    is_due
-        && facts.update().is_some_and(|update| {
-            update
-                .parts
-                .iter()
-                .any(|part| is_of_name_servers(&part.path))
-        })
-}
-
-/// Adds the defects to the health of the machine. Call this after the controllers' log and the name
+/// Adds the defects to the health of the machine. Call this after the controllers' log and the
 /// servers were read, and before any rule looks at the health.
 pub fn add_defects(facts: &mut Facts) {
     let defect = describe(facts);
@@ -80,7 +57,7 @@ pub(crate) fn usability(facts: &Facts) -> Usability {
         Usability::Unusable
     } else if !blamed.is_empty() || is_recovery_unread(facts) {
         Usability::Undecided
-    } else if has_lost_name_servers(facts) {
+    } else if servers::lost(facts).is_some() {
         Usability::Impaired
     } else {
         Usability::Usable
@@ -117,14 +94,11 @@ pub(crate) fn may_keep_old_pods(facts: &Facts) -> bool {
 
 /// Describes what Ichor's changes have broken, even if it works again.
 pub(super) fn describe_earlier(machine: &TalosMachine) -> Option<String> {
-    let defects = stored_defects(machine);
-    let names = Vec::from_iter(defects.controllers);
+    let names = Vec::from_iter(stored_defects(machine).controllers);
     if !names.is_empty() {
         return Some(controllers::describe_earlier(&names, machine));
     }
-    defects
-        .name_servers
-        .then(|| "No name server of the machine responded with the change".to_owned())
+    servers::describe_earlier(&LastChange::of(machine).checks)
 }
 
 /// Whether the status says that the next boot of a machine may fail.
@@ -135,7 +109,9 @@ pub fn is_known_not_to_boot(machine: &TalosMachine) -> bool {
         .as_ref()
         .is_some_and(|warning| warning.value().breaks_next_boot());
     let is_unhealthy = health(machine).is_some_and(|healthy| healthy.status != "True");
-    is_warned || (is_unhealthy && !checks.into_failed().controllers.is_empty())
+    let is_broken =
+        checks.has_lost(ServerKind::Time) || !checks.into_failed().controllers.is_empty();
+    is_warned || (is_unhealthy && is_broken)
 }
 
 /// Writes the results of the checks after a reading. `status` must already contain the verdict on
@@ -150,9 +126,10 @@ pub(crate) fn write_defects(status: &mut TalosMachineStatus, facts: &Facts) {
             return;
         }
         let is_change_unsettled = last.has_verdict() || last.unproven().is_some();
-        last.checks.failed = defects_to_store(facts, is_change_unsettled);
+        store_defects(&mut last.checks, facts, is_change_unsettled);
         if !is_change_unsettled {
             last.checks.had_no_name_server = None;
+            last.checks.time_servers.silent_before = None;
         }
         update_warning(&mut last.checks, facts);
     });
@@ -166,28 +143,29 @@ pub(super) fn write_baseline(
     follows_failure: bool,
 ) {
     LastChange::edit(status, |last| {
-        last.checks.failed = defects_to_store(facts, follows_failure);
-        if needs_name_servers_first(facts) {
-            let was_silent = facts.checks.name_servers == NameServers::Silent;
-            last.checks.had_no_name_server = was_silent.then(|| Stated::new((), facts.stamp()));
-        }
+        store_defects(&mut last.checks, facts, follows_failure);
+        servers::write_baseline(&mut last.checks, facts);
     });
 }
 
-/// Returns the defects to store. The remembered defects stay in the result if `keeps_earlier` is
-/// set, or if the machine still has any defect.
-fn defects_to_store(facts: &Facts, keeps_earlier: bool) -> Option<Stated<FailedChecks>> {
-    let mut failed = if keeps_earlier || usability(facts) != Usability::Usable {
-        stored_defects(&facts.machine)
+/// Stores the defects of the machine. The remembered defects stay if `keeps_earlier` is set, or if
+/// the machine still has any defect.
+fn store_defects(checks: &mut Checks, facts: &Facts, keeps_earlier: bool) {
+    let earlier = if keeps_earlier || usability(facts) != Usability::Usable {
+        LastChange::of(&facts.machine).checks
     } else {
-        FailedChecks::default()
+        Checks::default()
     };
+    let [lost_names, lost_time] = [ServerKind::Name, ServerKind::Time]
+        .map(|kind| earlier.has_lost(kind) || servers::has_lost(facts, kind));
+    let mut failed = earlier.into_failed();
     let blamed = blamed_controllers(facts);
     failed
         .controllers
         .extend(blamed.iter().map(|controller| controller.name.to_owned()));
-    failed.name_servers |= has_lost_name_servers(facts);
-    (failed != FailedChecks::default()).then(|| Stated::new(failed, facts.stamp()))
+    failed.name_servers = lost_names;
+    checks.failed = (failed != FailedChecks::default()).then(|| Stated::new(failed, facts.stamp()));
+    checks.time_servers.lost = lost_time.then_some(true);
 }
 
 /// Sets or removes the warning about failing controllers that are not blamed on a change.
@@ -231,11 +209,7 @@ pub(super) fn describe(facts: &Facts) -> Option<String> {
             "Ichor cannot read whether the machine has recovered from its last change: {text}"
         ));
     }
-    has_lost_name_servers(facts).then(|| {
-        "no name server of the machine responds any more, so Flux or Argo CD may not get a revert. If so, suspend that tool, and correct the \
-         servers with kubectl"
-            .to_owned()
-    })
+    servers::lost(facts).map(|kind| servers::describe(facts, kind))
 }
 
 /// Returns the failing controllers that the next boot needs and that a change of Ichor has broken.
@@ -265,26 +239,9 @@ fn is_recovery_unread(facts: &Facts) -> bool {
         && !stored_defects(&facts.machine).controllers.is_empty()
 }
 
-/// Whether a change of Ichor has left the machine without a responding name server.
-fn has_lost_name_servers(facts: &Facts) -> bool {
-    let was_lost = stored_defects(&facts.machine).name_servers;
-    let is_lost = match facts.checks.name_servers {
-        NameServers::Silent => {
-            was_lost
-                || LastChange::of(&facts.machine)
-                    .checks
-                    .had_no_name_server
-                    .is_none()
-        }
-        NameServers::Unreadable => was_lost,
-        NameServers::NotNeeded | NameServers::Responding => false,
-    };
-    is_lost && needs_name_servers(facts) && !is_accepted(facts)
-}
-
 /// Whether a person has accepted `tryAgain`, and so has declared that the change is not the cause.
 /// Its defects are then only warnings.
-fn is_accepted(facts: &Facts) -> bool {
+pub(super) fn is_accepted(facts: &Facts) -> bool {
     ChangeState::of(&facts.machine) == ChangeState::Released(Release::Accepted)
 }
 
@@ -308,12 +265,6 @@ pub(crate) fn is_own_reading(facts: &Facts) -> bool {
     facts
         .running()
         .is_some_and(|seen| is_same(&facts.machine, &seen.identity))
-}
-
-fn is_of_name_servers(path: &str) -> bool {
-    NAME_SERVER_PATHS
-        .iter()
-        .any(|start| path.starts_with(start))
 }
 
 /// Returns the defects that the machine's status remembers.

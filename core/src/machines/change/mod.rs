@@ -22,6 +22,7 @@ mod observation;
 pub(super) mod reboot;
 pub(super) mod record;
 pub(super) mod send;
+pub(super) mod servers;
 pub(super) mod settings;
 pub(super) mod text;
 pub(super) mod tries;

@@ -58,7 +58,7 @@ pub(super) struct Observation<'a> {
 
     /// For the message: the patches with parts of the recorded change, if they were rendered.
     pub(super) patches: Option<&'a [String]>,
-    /// For the message: the failing controllers of Talos, or the silent name servers.
+    /// For the message: the failing controllers of Talos, or the silent servers.
     pub(super) defect: Option<String>,
     /// For the message: the controllers that failed before the change was undone.
     pub(super) earlier_defect: Option<String>,

@@ -1,10 +1,11 @@
 //! The facts about a machine that come from other objects, from timers and from extra checks.
 
-use super::{ControllerLog, Evidence, NameServers, RebootProgress, Servers, Stored};
+use super::{ControllerLog, Evidence, RebootProgress, Servers, Stored};
 use crate::cluster::roles::{DEFAULT_MAX, Suggestion};
 use crate::config::configuration::Rendered;
 use crate::config::links::Links;
 use crate::git::pruned::Count;
+use crate::last_change::ServerKind;
 use crate::machines::testing::OpenTest;
 use crate::talos::controllers::Subnets;
 use crate::talos::volumes::Volumes;
@@ -168,12 +169,12 @@ pub struct Ages {
 /// its own, so `None` always means that the check was not needed.
 #[derive(Clone, Debug, Default)]
 pub struct ExtraChecks {
-    /// Whether the name servers and time servers respond after a change of them.
-    pub servers: Option<Servers>,
     /// What the log of Talos's controllers says.
     pub controller_log: ControllerLog,
-    /// Whether the name servers respond, before and during the trial of a change of them.
-    pub name_servers: NameServers,
+    /// Whether the name servers respond, around a change of the servers.
+    pub name_servers: Servers,
+    /// Whether the time servers respond, around a change of the servers.
+    pub time_servers: Servers,
     /// Whether the machine has the links of its configuration.
     pub links: Fetched<Links>,
     /// Whether the subnets in the machine's configuration select any of its addresses.
@@ -182,4 +183,14 @@ pub struct ExtraChecks {
     pub volumes: Option<Volumes>,
     /// Evidence of etcd in the cluster, before a Bootstrap.
     pub evidence: Fetched<Evidence>,
+}
+
+impl ExtraChecks {
+    /// Returns whether the servers of a kind respond.
+    pub fn servers(&self, kind: ServerKind) -> Servers {
+        match kind {
+            ServerKind::Name => self.name_servers,
+            ServerKind::Time => self.time_servers,
+        }
+    }
 }

@@ -86,19 +86,6 @@ pub enum Trial {
     Failed,
 }
 
-/// The result of a check of the servers of a machine.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Servers {
-    /// One of each kind responds, or Talos cannot tell.
-    NoProblemFound,
-    /// No name server responds.
-    NoNameServer,
-    /// Time sync is on, and no time server responds.
-    NoTimeServer,
-    /// The check has failed.
-    NotChecked,
-}
-
 /// What the log of Talos's controllers says.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum ControllerLog {
@@ -111,9 +98,9 @@ pub enum ControllerLog {
     Read(Vec<Failed>),
 }
 
-/// What the name servers of a machine do.
+/// The result of a check of a machine's name servers, or of its time servers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum NameServers {
+pub enum Servers {
     /// They were not checked, because no change concerns them.
     #[default]
     NotNeeded,

@@ -527,6 +527,75 @@ fn kube_prism_stays_at_its_port_until_a_person_accepts_another() {
     }
 }
 
+const NO_FORWARDING: &str = "machine: {features: {hostDNS: {forwardKubeDNSToHost: false}}}";
+
+#[test]
+fn core_dns_keeps_its_resolver_until_a_person_accepts_the_restart() {
+    const OFF: Edit = |it| patch(it, NO_FORWARDING);
+    #[rustfmt::skip]
+    let cases: [(&str, Edit, Edit, &[&str]); 6] = [
+        ("v1.13", NOTHING, |it| patch(it, "machine: {features: {hostDNS: {enabled: false, forwardKubeDNSToHost: false}}}"), &["hostDNS=off"]),
+        ("v1.13", NOTHING, |it| patch(it, "machine: {features: {hostDNS: {$patch: delete}}}"), &["hostDNS=off"]),
+        ("v1.14", NOTHING, |it| patch(it, "{apiVersion: v1alpha1, kind: ResolverConfig, hostDNS: {forwardKubeDNSToHost: false}}"), &["hostDNS=off"]),
+        ("v1.13", OFF, NOTHING, &[]),
+        ("v1.13", OFF, |it| patch(it, &format!("{NO_FORWARDING}\n---\n{SYSCTL}")), &[]),
+        ("v1.14", NOTHING, |it| patch(it, "{apiVersion: v1alpha1, kind: ResolverConfig, nameservers: [{address: 192.0.2.1}]}"), &[]),
+    ];
+    for (number, (contract, before, after, want)) in cases.into_iter().enumerate() {
+        let mut facts = edited(contract, before, after);
+        assert_eq!(awaited(&facts), want, "case {number}");
+        if !want.is_empty() {
+            let status = reported(&facts).status;
+            let accepting = warning(&status.awaiting_acceptance[0], contract).expect("a warning");
+            for text in [ready(&status).2, &accepting] {
+                assert!(text.contains("restart deployment/coredns"), "{text}");
+            }
+            accept_all(&mut facts);
+        }
+        assert_eq!(outcome(&facts).0, "apply", "case {number}");
+    }
+    let with_reboot = format!("{NO_FORWARDING}\n---\n{ENV}");
+    let staged = member(joined("worker"), "", &with_reboot);
+    assert_eq!(awaited(&staged), [""; 0], "the reboot restarts CoreDNS");
+}
+
+#[test]
+fn only_the_revert_of_an_unproven_change_takes_a_resolver_from_core_dns_at_once() {
+    let direct = |servers: &[u8]| {
+        let servers: Vec<String> = servers
+            .iter()
+            .map(|number| format!("{{address: 192.0.2.{number}}}"))
+            .collect();
+        format!(
+            "{NO_FORWARDING}\n---\n{{apiVersion: v1alpha1, kind: ResolverConfig, nameservers: [{}]}}",
+            servers.join(", ")
+        )
+    };
+    let off = NO_FORWARDING.to_owned();
+    let no_resolver = "machine: {features: {hostDNS: {$patch: delete}}}".to_owned();
+    // Columns: the proven patch, the unproven one, the next one, and the acceptance.
+    #[rustfmt::skip]
+    let cases = [
+        (direct(&[1]), direct(&[1, 2]), direct(&[1]), None),
+        (direct(&[1]), direct(&[1, 2]), direct(&[1, 3]), None),
+        (direct(&[1]), direct(&[1, 2]), direct(&[3, 4]), Some("nameServers=192.0.2.3,192.0.2.4")),
+        (direct(&[1]), direct(&[1, 2]), off.clone(), Some("nameServers=(none)")),
+        (off.clone(), String::new(), off.clone(), None),
+        (String::new(), SYSCTL.to_owned(), off, Some("hostDNS=off")),
+        (String::new(), SYSCTL.to_owned(), no_resolver, Some("hostDNS=off")),
+    ];
+    for (proven, unproven, next, want) in cases {
+        let mut facts = member(joined("worker"), &proven, &unproven);
+        facts.machine.status = Some(super::undone::sent(&facts).report.status);
+        let facts = member(facts.machine, &unproven, &next);
+        assert_eq!(
+            awaited(&facts),
+            Vec::from_iter(want),
+            "{unproven} to {next}"
+        );
+    }
+}
+
 #[test]
 fn a_volume_of_a_newer_talos_needs_its_name_in_the_annotation() {
     for (fields, name) in [

@@ -5,7 +5,7 @@ use super::upkeep::{SYSCTL, joined, member, outcome, spec};
 use super::*;
 use crate::HasConditions as _;
 use crate::config::links::{Link, Links};
-use crate::last_change::{ChangeState, Failure, Release};
+use crate::last_change::{ChangeState, Failure, Release, ServerKind};
 use crate::talos::controllers::{self, Event};
 use ichor_crds::conditions::{CHANGE_FAILED, CONTROLLER_WARNING, FAILED_CHECKS, LINK_MISSING};
 use std::time::Instant;
@@ -15,6 +15,10 @@ const OTHER_TYPO: &str = "machine: {kubelet: {extraConfig: {maxPodz: 200}}}";
 const CORRECT: &str = "machine: {kubelet: {extraConfig: {maxPods: 200}}}";
 const NAME_SERVERS: &str =
     "{apiVersion: v1alpha1, kind: ResolverConfig, nameservers: [{address: 10.5.0.53}]}";
+const TIME_SERVERS: &str =
+    "{apiVersion: v1alpha1, kind: TimeSyncConfig, ntp: {servers: [ntp.example, 192.0.2.123]}}";
+const OTHER_TIME_SERVERS: &str =
+    "{apiVersion: v1alpha1, kind: TimeSyncConfig, ntp: {servers: [other.example]}}";
 const KUBELET: &str = "k8s.KubeletSpecController";
 const FAILED: ChangeState = ChangeState::Failed(Failure::Unhealthy);
 
@@ -93,7 +97,8 @@ struct Worker {
     machine: TalosMachine,
     runs: &'static str,
     accept: Vec<ichor_crds::Acceptance>,
-    name_servers: NameServers,
+    /// The result of any check of its name servers or time servers.
+    servers: Servers,
     has_pending_pod: bool,
     rollout: Rollout,
     start: Instant,
@@ -106,7 +111,7 @@ impl Worker {
             machine: joined("worker"),
             runs: "",
             accept: Vec::new(),
-            name_servers: NameServers::Responding,
+            servers: Servers::Responding,
             has_pending_pod: false,
             rollout: Rollout::default(),
             start: Instant::now(),
@@ -136,8 +141,14 @@ impl Worker {
         if needs_controller_log(&facts) {
             facts.checks.controller_log = log;
         }
-        if needs_name_servers(&facts) || needs_name_servers_first(&facts) {
-            facts.checks.name_servers = self.name_servers;
+        let is_checked =
+            |kind| needs_server_check(&facts, kind) || needs_server_baseline(&facts, kind);
+        let [names, time] = [ServerKind::Name, ServerKind::Time].map(is_checked);
+        if names {
+            facts.checks.name_servers = self.servers;
+        }
+        if time {
+            facts.checks.time_servers = self.servers;
         }
         add_defects(&mut facts);
         facts.trial = self.rollout.observe(&facts, instant, &SETTINGS);
@@ -162,6 +173,29 @@ impl Worker {
         worker
     }
 
+    /// Returns a worker that has just got a patch, before which its servers gave this result.
+    fn with_new_servers(patch: &'static str, before: Servers) -> Self {
+        let mut worker = Self::new();
+        worker.servers = before;
+        worker.after(0, patch, healthy());
+        worker
+    }
+
+    /// Reconciles it for a little longer than the settle time, while its servers give this result.
+    fn after_trial(&mut self, wanted: &'static str, servers: Servers) -> ChangeState {
+        self.servers = servers;
+        for _ in 0..4 {
+            self.after(2, wanted, healthy());
+        }
+        self.after(60, wanted, healthy())
+    }
+
+    /// Whether the worker has shown that other machines may get a patch at the same time.
+    fn has_proven(&self, patch: &str) -> bool {
+        let change = super::upkeep::update(&self.machine, "", patch).id();
+        self.rollout.outcome(&change).is_some()
+    }
+
     fn says(&self, kind: &str) -> String {
         let condition = self.machine.condition(kind);
         condition.map_or(String::new(), |found| {
@@ -173,7 +207,12 @@ impl Worker {
         let facts = member(self.machine.clone(), self.runs, self.runs);
         ChangeState::of(&self.machine) == ChangeState::Settled
             && !needs_controller_log(&facts)
-            && !needs_name_servers(&facts)
+            && !needs_server_check(&facts, ServerKind::Name)
+            && self
+                .machine
+                .status
+                .iter()
+                .all(|status| status.time_servers.is_none())
     }
 }
 
@@ -403,33 +442,78 @@ fn the_broken_machine_gets_a_correction_first() {
 }
 
 #[test]
-fn a_change_fails_if_the_name_servers_stop_responding_with_it() {
-    use NameServers::{Responding, Silent, Unreadable};
-    for (before, after, want) in [
-        (Responding, Silent, FAILED),
-        (Unreadable, Silent, FAILED),
-        (Silent, Silent, ChangeState::Settled),
-        (Responding, Responding, ChangeState::Settled),
-        (Responding, Unreadable, ChangeState::Settled),
-    ] {
-        let mut worker = Worker::new();
-        worker.name_servers = before;
-        worker.after(0, NAME_SERVERS, healthy());
-        worker.name_servers = after;
-        assert_eq!(
-            worker.after(5, NAME_SERVERS, healthy()),
-            ChangeState::Settling
-        );
-        assert_eq!(
-            worker.after(60, NAME_SERVERS, healthy()),
-            want,
-            "{before:?} {after:?}"
-        );
-        worker.after(20, "", healthy());
-        worker.name_servers = Responding;
-        worker.after(5, "", healthy());
-        worker.after(60, "", healthy());
-        assert!(worker.is_at_rest(), "{before:?} {after:?}");
+fn a_change_fails_if_the_servers_stop_responding_with_it() {
+    use Servers::{Responding, Silent, Unreadable};
+    for patch in [NAME_SERVERS, TIME_SERVERS] {
+        for (before, after, want, is_proof) in [
+            (Responding, Silent, FAILED, false),
+            (Unreadable, Silent, FAILED, false),
+            (Silent, Silent, ChangeState::Settled, false),
+            (Silent, Responding, ChangeState::Settled, true),
+            (Responding, Responding, ChangeState::Settled, true),
+            (Responding, Unreadable, ChangeState::Settled, false),
+        ] {
+            let case = format!("{before:?} {after:?} {patch}");
+            let mut worker = Worker::with_new_servers(patch, before);
+            assert_eq!(worker.after_trial(patch, after), want, "{case}");
+            assert_eq!(worker.has_proven(patch), is_proof, "{case}");
+            worker.after(20, "", healthy());
+            assert_eq!(worker.runs, "", "{case}");
+            worker.after_trial("", Responding);
+            assert!(worker.is_at_rest(), "{case}");
+        }
+    }
+}
+
+#[test]
+fn lost_time_servers_are_named_and_stay_lost_until_one_responds() {
+    let mut worker = Worker::with_new_servers(TIME_SERVERS, Servers::Responding);
+    assert_eq!(worker.after_trial(TIME_SERVERS, Servers::Silent), FAILED);
+    let message = worker.says(CHANGE_FAILED);
+    for part in ["in patch p", "no time server", "ntp.example", "192.0.2.123"] {
+        assert!(message.contains(part), "{message}");
+    }
+    assert!(is_known_not_to_boot(&worker.machine));
+    assert_eq!(
+        worker.after_trial(TIME_SERVERS, Servers::Unreadable),
+        FAILED
+    );
+
+    // A correction begins with silent servers, and must fail nevertheless.
+    worker.servers = Servers::Silent;
+    worker.after(5, OTHER_TIME_SERVERS, healthy());
+    assert_eq!(worker.runs, OTHER_TIME_SERVERS);
+    assert_eq!(
+        worker.after_trial(OTHER_TIME_SERVERS, Servers::Silent),
+        FAILED
+    );
+
+    worker.after_trial(OTHER_TIME_SERVERS, Servers::Responding);
+    assert!(worker.is_at_rest());
+}
+
+#[test]
+fn a_short_silence_of_the_time_servers_fails_no_change() {
+    let mut worker = Worker::with_new_servers(TIME_SERVERS, Servers::Responding);
+    worker.servers = Servers::Silent;
+    assert_eq!(
+        worker.after(5, TIME_SERVERS, healthy()),
+        ChangeState::Settling
+    );
+    worker.after_trial(TIME_SERVERS, Servers::Responding);
+    assert!(worker.is_at_rest() && worker.has_proven(TIME_SERVERS));
+}
+
+#[test]
+fn another_process_blames_silent_time_servers_only_if_the_status_has_the_earlier_check() {
+    for (is_of_earlier_release, want) in [(false, FAILED), (true, ChangeState::Settled)] {
+        let mut worker = Worker::with_new_servers(TIME_SERVERS, Servers::Responding);
+        if is_of_earlier_release {
+            worker.machine.status.get_or_insert_default().time_servers = None;
+        }
+        worker.rollout = Rollout::resumed([&worker.machine], now(), worker.start);
+        assert_eq!(worker.after_trial(TIME_SERVERS, Servers::Silent), want);
+        assert!(!worker.has_proven(TIME_SERVERS));
     }
 }
 

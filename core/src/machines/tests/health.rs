@@ -239,12 +239,17 @@ fn servers_are_checked_after_their_change_and_while_their_warning_lasts() {
     ] {
         let mut facts = member(changed(patch), patch, patch);
         assert_eq!(needs_servers(&facts), is_checked, "{patch}");
+        if !is_checked {
+            continue;
+        }
         for (servers, warns) in [
-            (Some(Servers::NoTimeServer), true),
-            (None, true),
-            (Some(Servers::NoProblemFound), false),
+            (Servers::Silent, true),
+            (Servers::NotNeeded, true),
+            (Servers::Unreadable, true),
+            (Servers::Responding, false),
         ] {
-            facts.checks.servers = servers;
+            facts.checks.name_servers = Servers::Responding;
+            facts.checks.time_servers = servers;
             let status = reported(&facts).status;
             assert_eq!(ready(&status).0, "True");
             facts.machine.status = Some(status);

@@ -222,11 +222,11 @@ fn a_try_that_fails_for_its_name_servers_says_so() {
     let names = "{apiVersion: v1alpha1, kind: ResolverConfig, nameservers: [{address: 10.5.0.53}]}";
     let patch = format!("{BLOCK}\n---\n{names}");
     let mut facts = trying(&patch);
-    facts.checks.name_servers = NameServers::Silent;
+    facts.checks.name_servers = Servers::Silent;
     facts.ages.tried = LATE;
     add_defects(&mut facts);
     let mut reverted = member(gate::judged(facts), "", &patch);
-    reverted.checks.name_servers = NameServers::Responding;
+    reverted.checks.name_servers = Servers::Responding;
     // The second reading finds the verdict of the first.
     for _ in 0..2 {
         let status = reported(&reverted).status;

@@ -2,7 +2,7 @@
 
 use super::{Facts, Finding, Hold, Reading, Readings, by_machine};
 use crate::MachineExt as _;
-use crate::last_change::{ChangeState, LastChange, Release, unproven_content};
+use crate::last_change::{ChangeState, LastChange, Release, ServerKind, unproven_content};
 use crate::machines::is_known_not_to_boot;
 use crate::talos::controllers::{self, NextBoot, Subnets};
 use crate::talos::time_sync::{self, TimeServers};
@@ -67,8 +67,9 @@ pub(super) fn failing_controllers(facts: &Facts<'_>, readings: &Readings) -> Vec
 /// Holds the reboot of a machine whose boot would wait for time servers that do not respond. The
 /// servers are not named, because their addresses may come from a Secret.
 ///
-/// A check that fails starts no hold. It does not end one either: a held operation repeats the
-/// check for as long as the servers are down, and one lost call must not reboot the machine.
+/// A check that fails starts no hold, unless a change has lost the servers. It does not end one
+/// either: a held operation repeats the check for as long as the servers are down, and one lost call
+/// must not reboot the machine.
 pub(super) fn time_servers(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding> {
     let mut findings = Vec::new();
     let mut is_unread = false;
@@ -77,14 +78,14 @@ pub(super) fn time_servers(facts: &Facts<'_>, readings: &Readings) -> Vec<Findin
         let Ok(boot) = next_boot(&readings.next_boots, machine) else {
             continue;
         };
+        let were_silent = has_stored_finding(facts, machine)
+            || LastChange::of(machine).checks.has_lost(ServerKind::Time);
         let problem = match boot.time_servers {
             TimeServers::NoProblemFound => continue,
             TimeServers::Silent => {
                 format!("{NO_TIME}. Repair or replace the time servers before the reboot")
             }
-            TimeServers::Unread
-                if has_stored_finding(facts, machine) && !has_staged_correction(machine) =>
-            {
+            TimeServers::Unread if were_silent && !has_staged_correction(machine) => {
                 "the check of its time servers has failed. Ichor repeats it".to_owned()
             }
             TimeServers::Unread => {

@@ -139,6 +139,30 @@ async fn a_setting_that_talos_cannot_use_stays_on_one_machine_and_is_not_quoted(
 }
 
 #[tokio::test]
+async fn silent_time_servers_stay_on_one_machine_until_their_revert() -> Result<()> {
+    let hosts = ["clockless-cp", "clockless-worker"];
+    let cluster = NewCluster::joined_with("clockless", &hosts).await?;
+    let other = cluster.fleet.node(hosts[0])?;
+    let first = cluster.fleet.node(hosts[1])?;
+    cluster.settled().await?;
+
+    cluster
+        .patch("{apiVersion: v1alpha1, kind: TimeSyncConfig, ntp: {servers: [silent.example]}}")
+        .await?;
+    for text in ["patch clockless", "responds any more (silent.example)"] {
+        cluster.condition_says(&first, CHANGE_FAILED, text).await?;
+    }
+    let failed = "has failed on machine clockless-worker";
+    cluster.wait_for_message(&other, failed).await?;
+    ensure!(!has(&other, "silent.example")?, "the change has spread");
+
+    cluster.patch(&sysctl("vm.reverted")).await?;
+    cluster.loses_condition(&first, CHANGE_FAILED).await?;
+    ensure!(!has(&first, "silent.example")?, "the revert is missing");
+    cluster.all_have("vm.reverted").await
+}
+
+#[tokio::test]
 async fn a_reboot_into_a_failing_controller_waits_for_a_person() -> Result<()> {
     let cluster = NewCluster::joined_with("byhand", &["byhand-cp", "byhand-worker"]).await?;
     let node = cluster.fleet.node("byhand-worker")?;

@@ -159,7 +159,7 @@ fields!(TalosEtcdBackupStatus: active conditions last_schedule_time last_success
 methods!(TalosMachine: dial_endpoint has_upgrade_hold hostname is_approved label);
 fields!(TalosMachineSpec: adopted approval cluster_ref drift_policy endpoint hostname identity install labels maintenance_fingerprint
     network paused power_cycle role taints upgrade_hold);
-fields!(TalosMachineStatus: answering_endpoint api_server_port applied_at applied_hash awaiting_acceptance boot_id cluster_settings
+fields!(TalosMachineStatus, ..: answering_endpoint api_server_port applied_at applied_hash awaiting_acceptance boot_id cluster_settings
     conditions config_hash etcd hardware has_etcd_partition ignores_roles image_record installation joined_at keys_hash kubernetes_version
     maintenance_fingerprint matched_at network_try node_name observed_endpoint observed_endpoint_for observed_generation pod_network_seen
     reboot rebooted_by_change running_image settings stage talos_version trial unproven_change virtual_addresses);

@@ -10,6 +10,8 @@ use crate::config::TimeSync;
 const DHCP_SERVER: &str = "ntp.example";
 /// The server that still responds when a test has switched the time servers off.
 const SPARE_SERVER: &str = "spare.example";
+/// The server that never responds.
+const SILENT_SERVER: &str = "silent.example";
 /// The name of the machine's unmet condition while it waits for the time.
 const UNMET: &str = "time";
 
@@ -61,7 +63,7 @@ impl NodeHandle {
 impl State {
     /// Whether a query to this time server gets a response.
     pub(crate) fn reaches_time_server(&self, server: &str) -> bool {
-        !self.lacks_time_server || server == SPARE_SERVER
+        server == SPARE_SERVER || (!self.lacks_time_server && server != SILENT_SERVER)
     }
 
     /// Whether the boot waits for the time.

@@ -11,6 +11,7 @@ use super::{tries, verdict};
 use crate::MachineExt as _;
 use crate::cluster::vip;
 use crate::config::configuration::{Update, hash};
+use crate::config::restarts::may_lose_resolver;
 use crate::config::risks::{change, cluster_settings, of_difference, unknown_changes};
 use crate::config::untried::Untried;
 use crate::last_change::{ChangeState, Content, Failure, unproven_content};
@@ -271,6 +272,7 @@ fn risky_changes(facts: &Facts, upkeep: &Upkeep, update: &Update) -> Vec<RiskyCh
     let is_revert =
         || parts_beyond_revert(facts, update).is_some_and(|new_parts| new_parts.is_empty());
     changes.retain(|change| change.setting != Acceptance::OUTSIDE_SUBNETS || !is_revert());
+    changes.extend(lost_resolver(facts, upkeep, update));
     if let Some(addresses) = &upkeep.addresses {
         let outside = update
             .risks
@@ -299,6 +301,16 @@ fn risky_changes(facts: &Facts, upkeep: &Upkeep, update: &Update) -> Vec<RiskyCh
         changes.push(change(Acceptance::NEXT_BOOT, "running", None));
     }
     changes
+}
+
+/// Returns the loss of a resolver that running CoreDNS Pods use, unless a reboot into the update
+/// restarts those Pods. The revert of an unproven change must get through, because the machine may
+/// resolve no name without it.
+fn lost_resolver(facts: &Facts, upkeep: &Upkeep, update: &Update) -> Option<RiskyChange> {
+    let lost = update.risks.resolver.as_ref()?;
+    let is_revert = parts_beyond_revert(facts, update)
+        .is_some_and(|new_parts| !new_parts.iter().any(|part| may_lose_resolver(part, lost)));
+    (upkeep.effect() == Effect::Immediate && !is_revert).then(|| lost.clone())
 }
 
 /// Returns the [`risky_changes`] changes that Talos cannot try because they need a reboot, with the

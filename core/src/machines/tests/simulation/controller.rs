@@ -222,12 +222,12 @@ impl Reader for Controller<'_, '_> {
         }
     }
 
-    async fn name_servers(&self, _: &Self::Running) -> NameServers {
-        NameServers::Responding
+    async fn name_servers(&self, _: &Self::Running) -> Servers {
+        Servers::Responding
     }
 
-    async fn servers(&self, _: &Self::Running) -> Result<Servers, Unread> {
-        Ok(Servers::NoProblemFound)
+    async fn time_servers(&self, _: &Self::Running, _: bool) -> Servers {
+        Servers::Responding
     }
 
     async fn links(&self, connection: &Self::Running) -> Result<Option<Links>, Unread> {

@@ -15,6 +15,7 @@ pub use turn::{Intent, Rank, Turn};
 
 use crate::last_change::{ChangeState, Failure, LastChange, try_record};
 use crate::machines::change::defects::may_not_boot;
+use crate::machines::change::servers::may_lack_servers;
 use crate::machines::change::verdict::is_silent_or_unhealthy;
 use crate::machines::{Facts, Outcome, Settings, Trial};
 use ichor_crds::{TalosMachine, TalosMachineStatus};
@@ -215,8 +216,10 @@ impl Rollout {
                 .is_some_and(|failure| {
                     failure == Failure::Undone || runs_other_configuration(facts)
                 });
-            let is_sick =
-                current.has_failed || is_silent_or_unhealthy(facts) || may_not_boot(facts);
+            let is_sick = current.has_failed
+                || is_silent_or_unhealthy(facts)
+                || may_not_boot(facts)
+                || may_lack_servers(facts);
             self.learn(current, !is_undone && !is_sick);
         }
         trial

@@ -38,8 +38,8 @@ pub(super) enum TrialOutcome {
     /// The machine is ready. But without the record of the trial, nothing has read whether Talos
     /// can use the change.
     AwaitsRecord,
-    /// The machine is ready. But Talos's log was not read, or the machine runs another configuration
-    /// than Ichor has sent.
+    /// The machine is ready. But Talos's log was not read, a check of the servers has failed, or the
+    /// machine runs another configuration than Ichor has sent.
     AwaitsEvidence,
     /// The machine has been ready for the settle time.
     StayedReady,

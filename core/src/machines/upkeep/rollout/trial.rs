@@ -10,6 +10,7 @@ use crate::last_change::{
 };
 use crate::machines::change::defects::{Usability, is_own_reading, usability};
 use crate::machines::change::reboot::{has_inherited_record, was_requested};
+use crate::machines::change::servers::has_unread_servers;
 use crate::machines::change::tries::running_hash;
 use crate::machines::change::verdict::is_blamed;
 use crate::machines::{ControllerLog, Facts, Settings, is_same, rules};
@@ -229,10 +230,11 @@ impl Current {
     }
 }
 
-/// Whether a healthy reading may say nothing about the change. Without its log, a machine looks healthy with a setting that Talos cannot use.
-/// And it may be healthy only because a person has just repaired it, which the gate learns from the verdict.
+/// Whether a healthy reading may say nothing about the change. Without its log or the check of its servers, a machine looks healthy with a
+/// setting that does not work. And it may be healthy only because a person has just repaired it, which the gate learns from the verdict.
 fn leaves_doubt(facts: &Facts) -> bool {
     facts.checks.controller_log == ControllerLog::Unreadable
+        || has_unread_servers(facts)
         || (runs_other_configuration(facts)
             && ChangeState::of(&facts.machine) == ChangeState::Settling)
 }

@@ -131,7 +131,7 @@ fn lists_and_disks_are_compared_by_meaning() {
 fn the_diff_names_the_restarts_that_a_change_causes_or_needs() {
     const FORWARD: &str = "machine: {features: {hostDNS: {forwardKubeDNSToHost: false}}}";
     const SCHEDULER: &str = "cluster: {scheduler: {extraArgs: {v: '3'}}}";
-    let dns = &["! running CoreDNS Pods", "kubectl rollout restart deployment/coredns"];
+    let dns = &["! Running CoreDNS Pods", r#"- {setting: "hostDNS", value: "off"}"#, "kubectl rollout restart deployment/coredns"];
     check(&[
         ("no forwarding", plain_lab, |files| _ = files.patch("b", FORWARD), 1, dns),
         ("a deleted patch", |files| { lab(files, FORWARD); files.patch("b", &FORWARD.replace("false", "true")); }, |files| files.remove("b"), 1, dns),
