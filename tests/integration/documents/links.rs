@@ -6,7 +6,7 @@ use ichor_ground::paths::workspace;
 use std::path::Path;
 
 /// Pages and headings that released programs and manifests name.
-const RELEASED: [&str; 26] = [
+const RELEASED: [&str; 27] = [
     "docs/guides/accept-changes.md#change-the-endpoint",
     "docs/guides/add-existing-cluster.md#protect-machines-in-use",
     "docs/guides/add-extension.md",
@@ -22,6 +22,7 @@ const RELEASED: [&str; 26] = [
     "docs/guides/reclaim.md",
     "docs/guides/restrict-webhook.md",
     "docs/guides/rotate-cas.md#update-git",
+    "docs/guides/sick-machine.md#free-a-full-disk",
     "docs/guides/troubleshooting.md",
     "docs/guides/troubleshooting.md#a-drain-is-blocked",
     "docs/guides/troubleshooting.md#failed-calling-webhook",

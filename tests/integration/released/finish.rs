@@ -2,6 +2,7 @@
 
 use super::site::Awaited;
 use super::stored::{Cluster, api, name};
+use super::troubles::{Trouble, condition};
 use super::{longhorn, snapshots};
 use crate::cli::terminal::{check_output, run};
 use crate::common::config::{has_only_ca, runs_kubernetes};
@@ -10,6 +11,8 @@ use anyhow::{Context as _, Result, ensure};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use ichor_crds::ClusterCa;
+use ichor_crds::conditions::machine::REBOOT_REQUIRED;
+use ichor_crds::conditions::{COMPLETE, READY, UNSAFE_TO_REBOOT};
 use ichor_ground::{ensure_eq, eventually, promptly};
 use ichor_simulator::{NodeHandle, Stage};
 use kube::api::{Patch, PatchParams};
@@ -41,12 +44,13 @@ impl Cluster {
         let mut watched = Vec::new();
         for (short, machine) in &self.header.machines {
             let node = self.site.node(short)?;
-            if machine.is_sent || machine.config.is_some() {
+            if node.is_on() && (machine.is_sent || machine.config.is_some()) {
                 promptly("a visit", || visits(&node) > 0).await?;
                 watched.push((visits(&node), node, machine));
             }
         }
         self.label("first").await?;
+        self.check_lasting_conditions().await?;
         if let Some(awaited) = self.header.awaits {
             self.check_hold(awaited).await?;
             self.end_hold(awaited).await?;
@@ -63,13 +67,16 @@ impl Cluster {
                 Some("ApplyConfiguration") => node.hold_api_server(false),
                 Some("EtcdDefragment") => node.defragment().await?,
                 Some("Shutdown") => node.power_off(),
+                // Another attempt has installed Talos, which only a new boot shows.
+                None if machine.trouble == Some(Trouble::FailedInstaller) => {
+                    ensure_eq!(changes(&node), Vec::<String>::new());
+                    power_cycle(&node).await?;
+                    is_staged = true;
+                }
                 None if machine.staged.is_none() || !machine.later.is_empty() => {}
                 // Ichor has requested the reboot, or waits for a person to do it.
                 _ => {
-                    node.power_off();
-                    node.power_on();
-                    let runs = || node.serving() && node.stage() == Stage::Running;
-                    promptly("the machine to run", runs).await?;
+                    power_cycle(&node).await?;
                     is_staged = true;
                 }
             }
@@ -82,19 +89,45 @@ impl Cluster {
             promptly("visits during the evacuation", || visits(&holder) >= 4).await?;
             longhorn::evacuate(&self.site).await?;
         }
+        if self.header.ceph {
+            self.check_wait_for_ceph().await?;
+        }
+        self.power_on_skipped().await
+    }
+
+    /// Returns an object as it is now.
+    pub(super) async fn current(&self, stored: &Value) -> Result<Value> {
+        Ok(api(&self.client, stored)?.get(name(stored)).await?.data)
+    }
+
+    pub(super) fn of_kind(&self, kind: &'static str) -> impl Iterator<Item = &Value> {
+        self.objects.iter().filter(move |it| it["kind"] == kind)
+    }
+
+    /// Returns the stored TalosMachine of a machine.
+    pub(super) fn machine_of(&self, node: &NodeHandle) -> Result<&Value> {
+        self.of_kind("TalosMachine")
+            .find(|machine| machine["spec"]["hostname"] == node.name())
+            .with_context(|| format!("{} has no TalosMachine", node.name()))
+    }
+
+    /// Wakes the controller several times, and waits until it has read the machines that are on.
+    pub(super) async fn wait_for_visits(&self, label: &str) -> Result<()> {
+        let nodes = self.site.fleet.nodes();
+        let running = nodes.iter().filter(|node| node.is_on()).count();
+        for round in 0..3 {
+            let before: usize = nodes.iter().map(visits).sum();
+            self.label(&format!("{label}-{round}")).await?;
+            let is_read = || nodes.iter().map(visits).sum::<usize>() >= before + running;
+            promptly("visits after a label", is_read).await?;
+        }
         Ok(())
     }
 
     /// Checks that the current controller reads the machines, and holds what the release has held.
     async fn check_hold(&self, awaited: Awaited) -> Result<()> {
-        let nodes = self.site.fleet.nodes();
-        for round in 0..3 {
-            let before: usize = nodes.iter().map(visits).sum();
-            self.label(&format!("held-{round}")).await?;
-            let is_read = || nodes.iter().map(visits).sum::<usize>() >= before + nodes.len();
-            promptly("visits during the hold", is_read).await?;
-        }
-        for node in nodes {
+        self.wait_for_visits("held").await?;
+        for node in self.site.fleet.nodes() {
             ensure_eq!(
                 (node.name(), changes(node)),
                 (node.name(), Vec::<String>::new())
@@ -113,7 +146,7 @@ impl Cluster {
             .iter()
             .find(|object| object.pointer(record).is_some());
         let stored = stored.with_context(|| format!("the recording lacks {record}"))?;
-        let current = api(&self.client, stored)?.get(name(stored)).await?.data;
+        let current = self.current(stored).await?;
         ensure!(
             current.pointer(record).is_some(),
             "{record} is gone: {current}"
@@ -130,7 +163,10 @@ impl Cluster {
                 }
                 return Ok(());
             }
-            Awaited::Correction => return self.correct_patch().await,
+            Awaited::Correction => {
+                self.correct_patch().await?;
+                return self.boot_correction().await;
+            }
             Awaited::Unpause => return self.unpause().await,
             Awaited::Acceptance | Awaited::Pruning | Awaited::Risk => ["cluster", "accept"],
             Awaited::Confirmation => ["operation", "confirm"],
@@ -157,10 +193,10 @@ impl Cluster {
     }
 
     async fn correct_patch(&self) -> Result<()> {
-        let mut objects = self.objects.iter();
-        let stored = objects
-            .find(|object| object["kind"] == "TalosConfigPatch")
-            .context("no patch")?;
+        let stored = self
+            .of_kind("TalosConfigPatch")
+            .find(|patch| patch["spec"].to_string().contains("maxPod"))
+            .context("no patch has the typo")?;
         let text = stored["spec"]["patch"].as_str().context("no text")?;
         let correction =
             Patch::Merge(json!({"spec": {"patch": text.replace("maxPod", "maxPods")}}));
@@ -174,7 +210,37 @@ impl Cluster {
         .await
     }
 
+    /// Reboots each machine that had staged the typo, as soon as Ichor says that this is safe.
+    async fn boot_correction(&self) -> Result<()> {
+        for (short, machine) in &self.header.machines {
+            if machine.staged.is_none() {
+                continue;
+            }
+            let node = self.site.node(short)?;
+            let stored = self.machine_of(&node)?;
+            eventually("the correction to be staged", async || {
+                let current = self.current(stored).await?;
+                let ready = condition(&current, READY).context("no condition Ready")?;
+                let is_safe = condition(&current, UNSAFE_TO_REBOOT).is_none();
+                ensure!(is_safe && ready["reason"] == REBOOT_REQUIRED, "{current}");
+                Ok(Some(()))
+            })
+            .await?;
+            let next_boot = node.persistent_config().unwrap_or_default();
+            ensure!(next_boot.contains("maxPods"), "{short} would boot the typo");
+            power_cycle(&node).await?;
+            self.label("corrected").await?;
+        }
+        Ok(())
+    }
+
     async fn check_ends(&self) -> Result<()> {
+        for (short, machine) in &self.header.machines {
+            if machine.trouble == Some(Trouble::NoNameServer) {
+                self.check_old_silence_is_excused(&self.site.node(short)?)
+                    .await?;
+            }
+        }
         for object in &self.objects {
             let what = format!("the end of {} {}", object["kind"], name(object));
             eventually(&what, async || self.end(object).await.map(Some)).await?;
@@ -185,14 +251,12 @@ impl Cluster {
         Ok(())
     }
 
-    /// Returns the specs of the operations that no person has paused.
+    /// Returns the specs of the operations that are neither paused by a person nor withdrawn.
     fn running_operations(&self) -> impl Iterator<Item = &Value> {
-        let operations = self
-            .objects
-            .iter()
-            .filter(|it| it["kind"] == "TalosOperation");
-        let specs = operations.map(|it| &it["spec"]);
-        specs.filter(|spec| spec["paused"] != true)
+        self.of_kind("TalosOperation")
+            .filter(|it| condition(it, COMPLETE).is_none_or(|end| end["reason"] != "Withdrawn"))
+            .map(|it| &it["spec"])
+            .filter(|spec| spec["paused"] != true)
     }
 
     fn has_running(&self, kind: &str) -> bool {
@@ -286,7 +350,7 @@ impl Cluster {
     }
 
     /// Changes each object of Ichor, which admission must allow. This wakes the controller.
-    async fn label(&self, value: &str) -> Result<()> {
+    pub(super) async fn label(&self, value: &str) -> Result<()> {
         let label = Patch::Merge(json!({"metadata": {"labels": {"upgraded": value}}}));
         let is_own = |object: &&Value| object["apiVersion"] == "ichor.maesh.dev/v1alpha1";
         for object in self.objects.iter().filter(is_own) {
@@ -304,7 +368,7 @@ impl Cluster {
     }
 
     /// Fails until the work on an object is done, and does what a person has to do for it.
-    async fn end(&self, stored: &Value) -> Result<()> {
+    pub(super) async fn end(&self, stored: &Value) -> Result<()> {
         let mut machines = self.header.machines.values();
         let is_configured = machines.any(|machine| machine.config.is_some());
         let wanted = match stored["kind"].as_str().unwrap_or_default() {
@@ -363,6 +427,14 @@ impl Cluster {
         }
         Ok(())
     }
+}
+
+/// Switches a machine off and on, and waits until it runs.
+async fn power_cycle(node: &NodeHandle) -> Result<()> {
+    node.power_off();
+    node.power_on();
+    let runs = || node.serving() && node.stage() == Stage::Running;
+    promptly("the machine to run", runs).await
 }
 
 /// Returns the calls that a machine has got and that change it, in their order.

@@ -8,12 +8,15 @@
 //! ```
 //!
 //! This adds its commands, flags, chart values, metrics and Connect API to `names/`, and writes the objects and snapshots of these cases of
-//! `scenario.yaml` to a new folder in `stored/`. Select `converged`, and the cases that the release stores in a new form or that give a
-//! new metric. Put its packaged chart into `charts/`. Add its new routes to `names/routes.txt` and its new public items to `library/` by
+//! `scenario.yaml` to a new folder in `stored/`. Select `converged`, a rollout, a trial, a failed change and a staged change, because `make
+//! test-more` continues only the oldest and the newest release. Add the cases that the release stores in a new form or that give a new
+//! metric. Put its packaged chart into `charts/`. Add its new routes to `names/routes.txt` and its new public items to `library/` by
 //! hand, and its row to `versions.rs`. Then raise the version. Never remove a name or edit a recording.
 
 mod api;
+mod ceph;
 mod finish;
+mod forms;
 mod library;
 mod longhorn;
 mod names;
@@ -22,6 +25,7 @@ mod record;
 mod site;
 mod snapshots;
 pub mod stored;
+mod troubles;
 pub mod versions;
 
 pub use site::talos_client;

@@ -4,7 +4,8 @@ use super::finish::changes;
 use super::offline::Restore;
 use super::site::{Awaited, Header, Machine, Site, generate_lasting_keys, keys_of};
 use super::stored::{api, name};
-use super::{data, longhorn, names, snapshots};
+use super::troubles::Trouble;
+use super::{ceph, data, longhorn, names, snapshots};
 use anyhow::{Context as _, Result, ensure};
 use futures::future::try_join_all;
 use ichor::runtime::clock;
@@ -31,10 +32,13 @@ struct Case {
     cluster: serde_json::Map<String, Value>,
     separate: bool,
     longhorn: bool,
+    ceph: bool,
     offline: bool,
     boards: bool,
     dead: Option<String>,
+    troubles: BTreeMap<String, Trouble>,
     awaits: Option<Awaited>,
+    before: Vec<Value>,
     steps: Vec<Vec<Value>>,
 }
 
@@ -61,6 +65,7 @@ async fn record_a_release() -> Result<()> {
     let mut options = ControllerOptions::new(&program, free_address()?)
         .with_watching("1s", "1h")
         .with("--reclaim-overdue", "1h")
+        .with("--operation-silence", "1s")
         // The objects of a step are one commit.
         .with("--machine-quiet-time", "3s")
         .with("--backup-claims-dir", &folder.display().to_string());
@@ -163,6 +168,7 @@ impl Run {
             stopped: clock::now(),
             machines: machines.map(|short| (short, Machine::default())).collect(),
             longhorn: Vec::new(),
+            ceph: case.ceph,
             token: (!case.separate).then(|| "record.0123456789abcdef".to_owned()),
             boards: case.boards,
             awaits: case.awaits,
@@ -183,6 +189,12 @@ impl Run {
         if case.longhorn {
             longhorn::create(&site).await?;
         }
+        if case.ceph {
+            ceph::install(&site, ceph::DOWN_BEFORE).await?;
+        }
+        for (short, trouble) in &case.troubles {
+            trouble.begin(&site.node(short)?);
+        }
         if let Some(short) = &case.dead {
             power_off(plane, &site, short).await?;
         }
@@ -197,6 +209,7 @@ impl Run {
             json!({"kind": "Secret", "data": {"bundle": "${bundle}"}}),
             json!({"kind": "TalosCluster", "spec": spec}),
         ];
+        objects.extend(case.before.iter().cloned());
         for short in case.machines.keys() {
             let role = match short.as_str() {
                 short if case.dead.as_deref() == Some(short) => continue,
@@ -313,6 +326,7 @@ impl Run {
                 "{} has got {received:?}, but the scenario requires {required:?}",
                 node.name()
             );
+            let trouble = self.case.troubles.get(short).copied();
             let talos = node.talos_version();
             let installed = node
                 .installs()
@@ -329,12 +343,13 @@ impl Run {
                 installed,
                 config: config(),
                 staged: None,
+                trouble,
                 node: json!({
                     "metadata": {"labels": metadata.labels, "annotations": metadata.annotations, "managedFields": managers},
                     "spec": {"unschedulable": spec.unschedulable, "taints": taints},
                 }),
             };
-            if is_configured {
+            if is_configured && trouble.is_none_or(Trouble::allows_boot) {
                 node.power_off();
                 node.power_on();
                 promptly("the next boot", || node.serving()).await?;
@@ -395,12 +410,13 @@ async fn install(plane: &ControlPlane, tree: &Path, port: u16) -> Result<()> {
     kubectl.established().await
 }
 
-/// Waits for the operations of an earlier step. A rotation changes no object while an API server restarts.
+/// Waits for the operations that an earlier step has requested. A rotation changes no object while an API server restarts.
 async fn complete_operations(plane: &ControlPlane) -> Result<()> {
     eventually("the operations", async || {
         for object in objects(plane).await? {
-            let is_open =
-                object["kind"] == "TalosOperation" && object["status"]["phase"] != "Completed";
+            let is_requested = object["kind"] == "TalosOperation"
+                && object["metadata"]["labels"][ichor_crds::AUTOMATIC].is_null();
+            let is_open = is_requested && object["status"]["phase"] != "Completed";
             ensure!(!is_open, "{}", object["status"]);
         }
         Ok(Some(()))

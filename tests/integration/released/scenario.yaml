@@ -6,12 +6,15 @@
 # cluster:  more fields of the TalosCluster. With "bootstrap", the release installs the machines.
 # separate: whether the cluster has a Kubernetes API and an etcd of its own. Its keys are then part of the recording.
 # longhorn: whether that API has Longhorn, with the only replica of a volume on the machine "worker".
+# ceph:     whether that API has Ceph, with one OSD down. When the work is continued, a second one is down for a while.
 # offline:  whether "ichor backup restore --from" begins to restore the cluster's snapshot after the controller is killed. The recording then has
 #           its state folder.
 # boards:   whether the machines run an image with the overlay of a board.
 # dead:     a control plane that has no TalosMachine, and is off. It runs again when the work is continued.
+# troubles: machines with "diskPressure", "noNameServer" or "failedInstaller", and those that a step powers "off".
 # awaits:   what holds the work: "trial", "confirmation", "pruning", "risk", "correction", "unpause" or "acceptance".
 #           For an acceptance, the last step is undone by hand.
+# before:   objects that exist before the machines are approved.
 # steps:    lists of objects, which get the cluster as their clusterRef and as their default name. A step begins when the
 #           controller has nothing left to do. An object with "delete" is deleted.
 
@@ -233,6 +236,117 @@ rollout:
   steps:
   - - {kind: TalosCluster, spec: {<<: *running, rebootPolicy: rolling}}
   - - {kind: TalosConfigPatch, spec: {patch: 'machine: {env: {ROLLING: "yes"}}'}}
+
+# A rollout in a cluster with old problems. It waits for Ceph only if that gets worse, and skips the worker that is off.
+degraded:
+  machines: {cp: null, worker: Reboot, worker2: null}
+  calls: {cp: *staged, worker: *staged, worker2: *staged}
+  cluster: *new
+  separate: true
+  ceph: true
+  troubles: {cp: diskPressure, worker2: "off"}
+  steps:
+  - - {kind: TalosCluster, spec: {<<: *running, rebootPolicy: rolling, waitForStorage: true, drain: {enabled: false}}}
+  - - {kind: TalosOperation, spec: {kind: powerOff, node: {name: "${cluster}-worker2", noDrain: true}}}
+  - - {kind: TalosConfigPatch, spec: {patch: 'machine: {env: {ROLLING: "yes"}}'}}
+
+# The machine has staged new name servers while its old ones were silent. Talos cannot set one of its sysctls.
+unresolved:
+  machines: {cp: null}
+  cluster: *new
+  troubles: {cp: noNameServer}
+  before:
+  - {kind: TalosConfigPatch, metadata: {name: "${cluster}-sysctl"}, spec: {patch: 'machine: {sysctls: {no.such: "1"}}'}}
+  steps:
+  - - {kind: TalosCluster, spec: *running}
+  - - kind: TalosConfigPatch
+      spec:
+        patch: |
+          machine: {env: {STAGED: "yes"}}
+          ---
+          {apiVersion: v1alpha1, kind: ResolverConfig, nameservers: [{address: 192.0.2.53}]}
+
+# The control plane has staged a typo, which then fails on the worker.
+unsafe:
+  machines: {cp: null, worker: null}
+  calls: {cp: [ApplyConfiguration], worker: [ApplyConfiguration, ApplyConfiguration]}
+  cluster: *new
+  awaits: correction
+  steps:
+  - - {kind: TalosCluster, spec: *running}
+  - - {kind: TalosConfigPatch, metadata: {name: "${cluster}-env"}, spec: {target: {role: controlplane}, patch: 'machine: {env: {STAGED: "yes"}}'}}
+    - {kind: TalosConfigPatch, spec: {target: {role: controlplane}, patch: &typo '{apiVersion: v1alpha1, kind: KubeletConfig, config: {maxPod: 200}}'}}
+  - - {kind: TalosConfigPatch, spec: {patch: *typo}}
+
+# The worker's installer has failed. So the new endpoint has failed on it, and the control plane waits.
+unbootable:
+  machines: {cp: null, worker: null}
+  calls: {cp: [ApplyConfiguration]}
+  cluster: *new
+  troubles: {worker: failedInstaller}
+  steps:
+  - - {kind: TalosCluster, spec: *running}
+  - []
+
+# A person has reverted the version before the window of its automatic upgrade. The machine trusts the issuers of two patches, which
+# releases after 0.11.0 refuse to merge.
+withdrawn:
+  machines: {cp: null}
+  cluster: *new
+  before:
+  - kind: TalosConfigPatch
+    metadata: {name: "${cluster}-a"}
+    spec:
+      target: {role: controlplane}
+      patch: |
+        apiVersion: v1alpha1
+        kind: KubeAuthenticationConfig
+        configuration:
+          jwt: [{issuer: {url: "https://first.example", audiences: [lab]}, claimMappings: {username: {claim: sub, prefix: "first:"}}}]
+  - kind: TalosConfigPatch
+    metadata: {name: "${cluster}-b"}
+    spec:
+      target: {role: controlplane}
+      priority: 10
+      patch: |
+        apiVersion: v1alpha1
+        kind: KubeAuthenticationConfig
+        configuration:
+          jwt: [{issuer: {url: "https://second.example", audiences: [lab]}, claimMappings: {username: {claim: sub, prefix: "second:"}}}]
+  steps:
+  - - {kind: TalosCluster, spec: *running}
+  - - kind: TalosCluster
+      spec: {<<: *running, upgradePolicy: automatic, talosVersion: v1.14.3, maintenanceWindows: [{schedule: "0 0 29 2 *", duration: 1m}]}
+  - - {kind: TalosCluster, spec: {<<: *running, upgradePolicy: automatic}}
+
+# Values that releases after 0.11.0 refuse in a new request. The machine runs those of the first patch.
+harmful:
+  machines: {cp: null}
+  cluster: *old
+  before:
+  - kind: TalosConfigPatch
+    spec:
+      patch: |
+        machine:
+          kubelet: {clusterDNS: [10.96.0]}
+          systemDiskEncryption:
+            ephemeral: {provider: luks, keys: [{slot: 0, nodeID: {}}]}
+  steps:
+  - - {kind: TalosCluster, spec: {<<: *running, versionContract: v1.11}}
+  - - kind: TalosConfigPatch
+      metadata: {name: "${cluster}-time"}
+      spec: {target: {role: worker}, patch: 'machine: {time: {servers: ["ntp://pool.example"]}}'}
+    - kind: TalosEtcdBackup
+      spec: {schedule: "15 3 1 1 *", destination: {volume: {claimName: snapshots}}}
+    # A client-side apply leaves this annotation, which shows the blank field.
+    - kind: TalosStorage
+      metadata:
+        annotations:
+          kubectl.kubernetes.io/last-applied-configuration: >-
+            {"spec":{"clusterRef":{"name":"${cluster}"},"target":{"role":"worker"},"volumes":[{"diskSelector":{"match":"!system_disk"},"encryption":null,"minSize":"100GiB","name":"data"}]}}
+      spec:
+        target: {role: worker}
+        volumes: [{name: data, diskSelector: {match: '!system_disk'}, minSize: 100GiB}]
 
 # The control plane runs the new version, one worker has installed it, and one waits.
 talos:

@@ -1,5 +1,6 @@
 //! A simulated cluster, and the recording of what a release stored about it.
 
+use super::troubles::Trouble;
 use crate::common::config::{BOARD, BOARD_TEXT};
 use anyhow::{Context as _, Result};
 use base64::Engine as _;
@@ -36,6 +37,9 @@ pub struct Header {
     /// The objects of Longhorn.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub longhorn: Vec<Value>,
+    /// Whether the cluster has Ceph, which has had a warning since before the rollout.
+    #[serde(default)]
+    pub ceph: bool,
     /// The token of the machines. The hash in `status.unprovenChange` depends on it, so it is the same in each run.
     pub token: Option<String>,
     /// Whether the machines run an image with the overlay of a board.
@@ -86,6 +90,8 @@ pub struct Machine {
     pub config: Option<String>,
     /// The configuration for its next boot.
     pub staged: Option<String>,
+    /// Its state, if that is unusual.
+    pub trouble: Option<Trouble>,
     /// The labels, annotations and cordon of its Node, and Ichor's taints and field managers there.
     pub node: Value,
 }

@@ -5,7 +5,7 @@
 use super::offline::{self, Restore};
 use super::site::{Awaited, Header, Site, claims, keys_of, talos_client};
 use super::versions::{VERSIONS, Version, test_each_version};
-use super::{data, longhorn, names, snapshots};
+use super::{ceph, data, longhorn, names, snapshots};
 use crate::common::ichor;
 use anyhow::{Context as _, Result, bail, ensure};
 use base64::Engine as _;
@@ -57,7 +57,7 @@ async fn the_objects_of_every_release_open_whole() -> Result<()> {
 }
 
 /// Replaces each placeholder of a recording with a value that its field can hold.
-fn with_sample_values(text: &str) -> Result<String> {
+pub(super) fn with_sample_values(text: &str) -> Result<String> {
     let mut pieces = text.split("${");
     let mut filled = pieces.next().unwrap_or_default().to_owned();
     for piece in pieces {
@@ -73,7 +73,7 @@ fn with_sample_values(text: &str) -> Result<String> {
 }
 
 /// Returns the files with the clusters that a released commit has stored.
-fn recordings(commit: &str) -> Result<Vec<PathBuf>> {
+pub(super) fn recordings(commit: &str) -> Result<Vec<PathBuf>> {
     let mut files = Vec::new();
     for entry in std::fs::read_dir(data(&format!("stored/{commit}")))? {
         let path = entry?.path();
@@ -85,6 +85,7 @@ fn recordings(commit: &str) -> Result<Vec<PathBuf>> {
         }
     }
     ensure!(!files.is_empty(), "{commit} has no recording");
+    files.sort();
     Ok(files)
 }
 
@@ -166,6 +167,10 @@ impl Cluster {
         if !cluster.header.longhorn.is_empty() {
             longhorn::restore(&cluster.site, &cluster.header.longhorn).await?;
         }
+        if cluster.header.ceph {
+            // The OSD of the rebooting machine is down, too.
+            ceph::install(&cluster.site, ceph::DOWN_BEFORE + 1).await?;
+        }
         let age = clock::now().as_second() - cluster.header.stopped.as_second();
         let age = SignedDuration::from_secs(age);
         if offline::state_of(file).exists() {
@@ -227,6 +232,9 @@ impl Cluster {
                 let pulled = to.pull_image(UpgradeApi::Lifecycle, tagged).await?;
                 ensure_eq!(to.install(&pulled).await?.exit_code, 0);
             }
+            if let Some(trouble) = machine.trouble {
+                trouble.restore(site, short).await?;
+            }
             node.forget_calls();
         }
         Ok(())
@@ -286,10 +294,18 @@ pub fn name(object: &Value) -> &str {
 }
 
 /// Writes an object to the etcd of the test's control plane.
-async fn put(plane: &ControlPlane, object: &Value) -> Result<()> {
-    let flags = std::fs::read_to_string(format!("/proc/{}/cmdline", plane.api_server()?))?;
-    let mut flags = flags.split('\0');
-    let etcd = flags.find_map(|flag| flag.strip_prefix("--etcd-servers=http://"));
+pub(super) async fn put(plane: &ControlPlane, object: &Value) -> Result<()> {
+    let body = json!({"key": etcd_key(object)?, "value": STANDARD.encode(object.to_string())});
+    call_etcd(plane, "put", &body).await
+}
+
+/// Deletes an object from that etcd, whatever its finalizers and admission would say.
+pub(super) async fn erase(plane: &ControlPlane, object: &Value) -> Result<()> {
+    call_etcd(plane, "deleterange", &json!({"key": etcd_key(object)?})).await
+}
+
+/// Returns the key of an object, in Base64.
+fn etcd_key(object: &Value) -> Result<String> {
     let ApiResource { group, plural, .. } = resource(object)?;
     // Only the keys of custom resources contain their group.
     let folder = if group == crds::GROUP {
@@ -298,10 +314,16 @@ async fn put(plane: &ControlPlane, object: &Value) -> Result<()> {
         plural
     };
     let key = format!("/registry/{folder}/{NAMESPACE}/{}", name(object));
-    let body = json!({"key": STANDARD.encode(key), "value": STANDARD.encode(object.to_string())});
+    Ok(STANDARD.encode(key))
+}
+
+async fn call_etcd(plane: &ControlPlane, method: &str, body: &Value) -> Result<()> {
+    let flags = std::fs::read_to_string(format!("/proc/{}/cmdline", plane.api_server()?))?;
+    let mut flags = flags.split('\0');
+    let etcd = flags.find_map(|flag| flag.strip_prefix("--etcd-servers=http://"));
     let body = body.to_string();
     let request = format!(
-        "POST /v3/kv/put HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}",
+        "POST /v3/kv/{method} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}",
         body.len()
     );
     let mut stream = tokio::net::TcpStream::connect(etcd.context("no etcd")?).await?;
