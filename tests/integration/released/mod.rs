@@ -13,6 +13,7 @@
 //! metric. Put its packaged chart into `charts/`. Add its new routes to `names/routes.txt` and its new public items to `library/` by
 //! hand, and its row to `versions.rs`. Then raise the version. Never remove a name or edit a recording.
 
+mod admitted;
 mod api;
 mod ceph;
 mod finish;
