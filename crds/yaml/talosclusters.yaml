@@ -67,7 +67,7 @@ spec:
                   description: A setting with the new value that Ichor may send to machines.
                   properties:
                     setting:
-                      description: "Kind of a risky change: \"endpoint\", \"removeAddress\", \"sharedAddress\", \"cni\", \"kubePrism\", \"diskEncryption\", \"hostname\", \"closedPort\" (stop checking that the Kubernetes API is reachable), \"closedToPods\" (a firewall blocks Ichor's Pods), \"outsideSubnets\" (etcd or kubelet subnets match no address), \"withoutVIP\", \"withoutTry\" (no try mode), \"tryAgain\" (resend a failed change), \"nextBoot\" (discard a staged configuration), \"untestedTalos\", \"pruned\" (all patches from Git were deleted), \"otherSettings\" (changes too many to list), or the path of a setting as \"ichor config diff\" prints it. For a failed preflight check of an operation: \"overlay\", \"removeFromImage\", \"lastHealthyNode\", \"closedBudget\" (a PodDisruptionBudget allows no eviction), \"lastReplica\", \"blockingPod\", \"cephWarning\" or \"failingController\"."
+                      description: "Kind of a risky change: \"endpoint\", \"removeAddress\", \"sharedAddress\", \"cni\", \"kubePrism\", \"hostDNS\" (CoreDNS loses the resolver of the host), \"nameServers\" (CoreDNS loses a name server), \"diskEncryption\", \"hostname\", \"closedPort\" (stop checking that the Kubernetes API is reachable), \"closedToPods\" (a firewall blocks Ichor's Pods), \"outsideSubnets\" (etcd or kubelet subnets match no address), \"withoutVIP\", \"withoutTry\" (no try mode), \"tryAgain\" (resend a failed change), \"nextBoot\" (discard a staged configuration), \"untestedTalos\", \"pruned\" (all patches from Git were deleted), \"otherSettings\" (changes too many to list), or the path of a setting as \"ichor config diff\" prints it. For a failed preflight check of an operation: \"overlay\", \"removeFromImage\", \"lastHealthyNode\", \"closedBudget\" (a PodDisruptionBudget allows no eviction), \"lastReplica\", \"blockingPod\", \"cephWarning\" or \"failingController\"."
                       maxLength: 512
                       minLength: 1
                       type: string
@@ -117,7 +117,7 @@ spec:
                         minLength: 1
                         type: string
                       helmImage:
-                        description: "Image with Helm 4 for the Job that applies the chart (default: docker.io/alpine/helm:4.3.0)."
+                        description: "Image with Helm 4 for the Job that applies the chart (default: docker.io/alpine/helm:4.3.0, pinned by its digest)."
                         maxLength: 512
                         minLength: 1
                         type: string
@@ -535,8 +535,8 @@ spec:
               waitForStorage:
                 description: >-
                   Whether rollouts that reboot machines wait after each batch until Longhorn and
-                  Rook are as healthy as before the rollout (default false). The commands that
-                  create or adopt a cluster set this field to true.
+                  Rook are as healthy as before the rollout (default true). A cluster that has
+                  neither does not wait.
                 type: boolean
             required:
             - endpoint

@@ -171,7 +171,7 @@ spec:
               encryption:
                 description: >-
                   Encryption of snapshots before they are stored. A snapshot contains every
-                  Secret of the cluster.
+                  Secret of the cluster. A new backup requires this field or noEncryption.
                 properties:
                   recipients:
                     description: >-
@@ -193,6 +193,11 @@ spec:
                 required:
                 - recipients
                 type: object
+              noEncryption:
+                description: >-
+                  Stores the snapshots unencrypted. Ichor then does not store the secrets bundle
+                  with them, so a restore after a full loss needs your own copy of it.
+                type: boolean
               retention:
                 description: Number and age of snapshots to keep. If absent, all snapshots are kept.
                 properties:
@@ -242,6 +247,8 @@ spec:
               rule: self.clusterRef == oldSelf.clusterRef
             - message: "an endpoint without https requires encryption: a snapshot contains every Secret of the cluster"
               rule: "!has(self.destination.s3) || has(self.encryption) || self.destination.s3.endpoint.startsWith('https://')"
+            - message: "noEncryption: true contradicts encryption; remove one of them"
+              rule: "!has(self.encryption) || !has(self.noEncryption) || !self.noEncryption"
           status:
             description: Observed state of the snapshots.
             properties:
@@ -250,7 +257,7 @@ spec:
                 properties:
                   cause:
                     default: Schedule
-                    description: "What started the snapshot: Schedule (spec.schedule) or Request (the annotation ichor.maesh.dev/backup-now)."
+                    description: "What started the snapshot: Schedule (spec.schedule, or a destination without a snapshot) or Request (the annotation ichor.maesh.dev/backup-now)."
                     enum:
                     - Schedule
                     - Request

@@ -427,7 +427,7 @@ spec:
                   description: A setting with the new value that Ichor may send to machines.
                   properties:
                     setting:
-                      description: "Kind of a risky change: \"endpoint\", \"removeAddress\", \"sharedAddress\", \"cni\", \"kubePrism\", \"diskEncryption\", \"hostname\", \"closedPort\" (stop checking that the Kubernetes API is reachable), \"closedToPods\" (a firewall blocks Ichor's Pods), \"outsideSubnets\" (etcd or kubelet subnets match no address), \"withoutVIP\", \"withoutTry\" (no try mode), \"tryAgain\" (resend a failed change), \"nextBoot\" (discard a staged configuration), \"untestedTalos\", \"pruned\" (all patches from Git were deleted), \"otherSettings\" (changes too many to list), or the path of a setting as \"ichor config diff\" prints it. For a failed preflight check of an operation: \"overlay\", \"removeFromImage\", \"lastHealthyNode\", \"closedBudget\" (a PodDisruptionBudget allows no eviction), \"lastReplica\", \"blockingPod\", \"cephWarning\" or \"failingController\"."
+                      description: "Kind of a risky change: \"endpoint\", \"removeAddress\", \"sharedAddress\", \"cni\", \"kubePrism\", \"hostDNS\" (CoreDNS loses the resolver of the host), \"nameServers\" (CoreDNS loses a name server), \"diskEncryption\", \"hostname\", \"closedPort\" (stop checking that the Kubernetes API is reachable), \"closedToPods\" (a firewall blocks Ichor's Pods), \"outsideSubnets\" (etcd or kubelet subnets match no address), \"withoutVIP\", \"withoutTry\" (no try mode), \"tryAgain\" (resend a failed change), \"nextBoot\" (discard a staged configuration), \"untestedTalos\", \"pruned\" (all patches from Git were deleted), \"otherSettings\" (changes too many to list), or the path of a setting as \"ichor config diff\" prints it. For a failed preflight check of an operation: \"overlay\", \"removeFromImage\", \"lastHealthyNode\", \"closedBudget\" (a PodDisruptionBudget allows no eviction), \"lastReplica\", \"blockingPod\", \"cephWarning\" or \"failingController\"."
                       maxLength: 512
                       minLength: 1
                       type: string
@@ -1012,6 +1012,23 @@ spec:
                 description: Last observed Talos version.
                 maxLength: 64
                 type: string
+              timeServers:
+                description: >-
+                  Results of the checks of the time servers around a change of the time settings.
+                  Ichor removes this field when the machine has stayed healthy with the change, or
+                  with its correction.
+                properties:
+                  lost:
+                    description: >-
+                      Whether all time servers have stopped responding with the change. The machine
+                      is then unhealthy until one responds.
+                    type: boolean
+                  silentBefore:
+                    description: >-
+                      Whether all time servers were silent before the change. Silent servers fail the
+                      change only if this is false.
+                    type: boolean
+                type: object
               trial:
                 description: >-
                   Configuration change that the machine is testing. Ichor removes this field when

@@ -62,6 +62,13 @@ fn patches() -> Vec<Row> {
         ),
         row(
             kind,
+            "the patch may not add a [harmful value](patches.md#harmful-values), nor a field that Ichor would [merge with another patch](patches.md#fields-that-talos-replaces) differently than Talos",
+            text("machine:\n  kubelet:\n    clusterDNS: [10.96.0.10]\n"),
+            text("machine:\n  kubelet:\n    clusterDNS: [10.96.0]\n"),
+            "machine.kubelet.clusterDNS has no usable entry, so Pods would not resolve Services",
+        ),
+        row(
+            kind,
             "the patch may not change certificates, keys or tokens, nor switch off rbac or apidCheckExtKeyUsage",
             as_is(),
             text("machine:\n  token: x\n"),
