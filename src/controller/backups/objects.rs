@@ -7,7 +7,7 @@ use crate::access::Managed;
 use crate::kit::Key;
 use anyhow::Result;
 use ichor_core::config::rotation;
-use ichor_crds::TalosEtcdBackup;
+use ichor_crds::{ALLOW_UNKNOWN, REQUESTED_BY, TalosEtcdBackup};
 use serde::Serialize;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -53,21 +53,41 @@ impl Backups {
 }
 
 /// Serializes an object for the `List`. Of the metadata, only the name, namespace and labels are
-/// kept, so that the object can be created again. Of the status, which can be large, only the
-/// observed endpoint, the versions and the rotated CAs are kept.
+/// kept, so that the object can be created again. So are the two annotations without which admission
+/// could refuse it: `allow-unknown`, and `requested-by`, which shows a restore [old-defects-may-stay].
+/// Of the status, which can be large, only the observed endpoint, the versions and the rotated CAs
+/// are kept.
 fn list_item(object: &impl Serialize) -> Value {
     let mut value = serde_json::to_value(object).unwrap_or_default();
     let mut retain_fields = |part: &str, is_kept: fn(&str) -> bool| {
-        if let Some(Value::Object(fields)) = value.get_mut(part) {
+        if let Some(Value::Object(fields)) = value.pointer_mut(part) {
             fields.retain(|name, _| is_kept(name));
         }
     };
-    retain_fields("metadata", |name| {
-        ["name", "namespace", "labels"].contains(&name)
+    retain_fields("/metadata", |name| {
+        ["name", "namespace", "labels", "annotations"].contains(&name)
     });
-    retain_fields("status", |name| {
+    retain_fields("/metadata/annotations", |name| {
+        [ALLOW_UNKNOWN, REQUESTED_BY].contains(&name)
+    });
+    retain_fields("/status", |name| {
         name.starts_with("observedEndpoint")
             || ["talosVersion", "kubernetesVersion", "rotatedCAs"].contains(&name)
     });
     value
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_item_keeps_what_admission_needs_to_accept_it_again() {
+        let kept = json!({ALLOW_UNKNOWN: "machine.files", REQUESTED_BY: "alice"});
+        let mut annotations = kept.clone();
+        annotations["ichor.maesh.dev/backup-now"] = json!("true");
+        let stored = json!({"metadata": {"name": "a", "uid": "1", "annotations": annotations}});
+        let want = json!({"metadata": {"name": "a", "annotations": kept}});
+        assert_eq!(list_item(&stored), want);
+    }
 }

@@ -33,8 +33,8 @@ const KINDS: [&str; 9] = [
     "TalosAccessRequest",
 ];
 
-/// The recordings with values that a new request may not have. `ichor cluster export` leaves out the annotations by which admission
-/// recognises a restore, so its files count as new requests, and these are refused.
+/// The recordings with patches that a new request may not have. The files of `ichor cluster export` are new requests, so only their
+/// other objects are created.
 const FAULTY: [&str; 2] = ["harmful.jsonl", "withdrawn.jsonl"];
 
 /// How long a refused request is repeated. The webhook's caches may still have objects that the test has replaced in etcd.
@@ -77,8 +77,10 @@ async fn the_objects_of_every_release_can_be_restored_and_edited() -> Result<()>
                 }
                 let mut result = recording.restore_and_edit(&plane, &client, &selected).await;
                 let is_faulty = FAULTY.iter().any(|case| file.ends_with(case));
-                if result.is_ok() && version.is_newest() && !is_faulty {
-                    result = recording.export_and_create(&plane, &client).await;
+                if result.is_ok() && version.is_newest() {
+                    result = recording
+                        .export_and_create(&plane, &client, is_faulty)
+                        .await;
                 }
                 if let Err(error) = result {
                     refusals.push(format!("{}: {error:#}", file.display()));
@@ -161,8 +163,14 @@ impl Recording {
     }
 
     /// Replaces the stored objects with the manifests that `ichor cluster export` writes for them.
-    async fn export_and_create(&self, plane: &ControlPlane, client: &Client) -> Result<()> {
-        let exported = Declared::list(client, NAMESPACE, &self.cluster).await?;
+    async fn export_and_create(
+        &self,
+        plane: &ControlPlane,
+        client: &Client,
+        has_faulty_patches: bool,
+    ) -> Result<()> {
+        let mut exported = Declared::list(client, NAMESPACE, &self.cluster).await?;
+        exported.retain(|it| !has_faulty_patches || it.resource.kind != "TalosConfigPatch");
         ensure!(!exported.is_empty(), "the export has no object");
         for object in self.objects.iter().filter(|it| it["kind"] != "Secret") {
             erase(plane, object).await?;

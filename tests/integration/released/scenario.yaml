@@ -401,7 +401,6 @@ restore:
   - - {kind: TalosCluster, spec: *running}
   - - &backup
       kind: TalosEtcdBackup
-      metadata: {annotations: {ichor.maesh.dev/backup-now: "true"}}
       spec:
         schedule: "15 3 1 1 *"
         destination: {volume: {claimName: snapshots}}

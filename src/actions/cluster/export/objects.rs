@@ -4,7 +4,9 @@ use crate::actions::api::gitops;
 use crate::actions::api::object::{self, Namespaced};
 use crate::actions::files::git_folder::documents;
 use anyhow::Result;
-use ichor_crds::{TalosCluster, TalosConfigPatch, TalosEtcdBackup, TalosMachine, TalosStorage};
+use ichor_crds::{
+    ALLOW_UNKNOWN, TalosCluster, TalosConfigPatch, TalosEtcdBackup, TalosMachine, TalosStorage,
+};
 use kube::api::{ApiResource, DynamicObject, ListParams};
 use kube::{Client, ResourceExt as _};
 use serde_json::json;
@@ -16,7 +18,8 @@ pub struct Declared {
     pub resource: ApiResource,
     /// The stored object, including fields that this version of Ichor does not know.
     pub object: DynamicObject,
-    /// The object as a YAML manifest, with only its name, namespace, labels and spec.
+    /// The object as a YAML manifest, with only its name, namespace, labels, spec and
+    /// `allow-unknown`.
     pub text: String,
 }
 
@@ -56,13 +59,20 @@ async fn list_kind<K: Namespaced>(
 ) -> Result<Vec<Declared>> {
     let resource = ApiResource::erase::<K>(&());
     let mut found = Vec::new();
-    for object in object::list::<K>(client, namespace, &ListParams::default()).await? {
+    for mut object in object::list::<K>(client, namespace, &ListParams::default()).await? {
         let is_cluster = resource.kind == "TalosCluster" && object.name_any() == cluster;
         if !is_cluster && object.data["spec"]["clusterRef"]["name"] != cluster {
             continue;
         }
-        let metadata =
+        // A stored backup may lack both fields, but a new one must say that it is not encrypted.
+        if resource.kind == "TalosEtcdBackup" && object.data["spec"]["encryption"].is_null() {
+            object.data["spec"]["noEncryption"] = json!(true);
+        }
+        let mut metadata =
             json!({"name": object.name_any(), "namespace": namespace, "labels": object.labels()});
+        if let Some(settings) = object.annotations().get(ALLOW_UNKNOWN) {
+            metadata["annotations"] = json!({ALLOW_UNKNOWN: settings});
+        }
         let manifest = json!({
             "apiVersion": resource.api_version,
             "kind": resource.kind,
