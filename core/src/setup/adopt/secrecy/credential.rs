@@ -5,6 +5,8 @@
 //! encrypted are not credentials.
 
 use super::may_be_random;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use ichor_crds::text::bounded;
 use serde_json::{Map, Value};
 use std::fmt;
@@ -44,12 +46,13 @@ const SWITCHES: [&str; 11] = [
     "basic", "disabled", "enabled", "false", "no", "none", "null", "off", "on", "true", "yes",
 ];
 /// The endings of the keys under which a Secret has public values.
-const PUBLIC_KEYS: [&str; 8] = [
+const PUBLIC_KEYS: [&str; 9] = [
     ".crt",
     ".pub",
     "host",
     "known_hosts",
     "name",
+    "project",
     "type",
     "url",
     "user",
@@ -73,6 +76,8 @@ const TEXT_FIELDS: [&str; 4] = [
 /// Maximum number of YAML texts that are parsed within each other, such as a Secret's file in a
 /// manifest in a patch. Deeper texts are searched line by line.
 const NESTED_TEXTS_MAX: usize = 5;
+/// Minimum length of a token that takes the place of the user in a URL.
+const URL_TOKEN_MIN: usize = 20;
 /// Maximum length of a name in a message.
 const NAME_MAX: usize = 64;
 
@@ -148,9 +153,14 @@ pub fn has_private_key(line: &str) -> bool {
     let mut identities = line.split("AGE-SECRET-KEY-").skip(1);
     let has_age_identity =
         identities.any(|rest| rest.starts_with(|first: char| first.is_ascii_alphanumeric()));
-    let begins_plain_pem_key = line.starts_with("-----BEGIN ")
-        && line.contains("PRIVATE KEY")
-        && !line.contains("ENCRYPTED");
+    let begins_plain_pem_key = line
+        .split_once("-----BEGIN ")
+        .is_some_and(|(before, rest)| {
+            // The key fills its lines, or is the value of an assignment. Other text only mentions one.
+            let is_value =
+                before.is_empty() || before.trim_end_matches([' ', '"', '\'']).ends_with('=');
+            is_value && rest.contains("PRIVATE KEY") && !rest.contains("ENCRYPTED")
+        });
     has_age_identity || begins_plain_pem_key
 }
 
@@ -233,6 +243,10 @@ impl Search {
             self.field(path.trim_end_matches("/-"), value);
         }
         for (name, value) in fields {
+            // In an ExternalSecret, this field has the name of a key.
+            if name == "secretKey" && fields.contains_key("remoteRef") {
+                continue;
+            }
             // A script may be valid YAML by chance, and then has its commands in the keys.
             if name.contains([' ', '=']) {
                 self.line(&format!("{name}: {}", value.as_str().unwrap_or_default()));
@@ -269,13 +283,13 @@ impl Search {
                 Value::Number(number) => number.to_string(),
                 Value::Null | Value::Bool(_) | Value::Array(_) | Value::Object(_) => continue,
             };
-            if !is_public && !is_placeholder(&text) {
+            if !is_public && !is_switch(&text) && !is_placeholder(&text) {
                 self.add(CredentialKind::SecretData, &text);
             }
         }
     }
 
-    /// Searches a line for `NAME=value`, `name: value`, `--name value` and URLs.
+    /// Searches a line for `NAME=value`, `name: value`, `--name value`, URLs and NUT's login.
     fn line(&mut self, line: &str) {
         for (index, separator) in line.match_indices(['=', ':']) {
             let (before, rest) = line.split_at(index);
@@ -284,6 +298,13 @@ impl Search {
             }
         }
         self.flags(line.split_whitespace());
+        // NUT's upsmon.conf has `MONITOR UPS POWER USER PASSWORD ROLE`.
+        let words: Vec<&str> = line.split_whitespace().collect();
+        if let ["MONITOR", _, _, _, password, _] = words[..]
+            && !is_placeholder(password)
+        {
+            self.add(CredentialKind::Named("MONITOR".to_owned()), password);
+        }
         for password in line.split("://").skip(1).filter_map(url_password) {
             self.add(CredentialKind::UrlPassword, password);
         }
@@ -347,7 +368,32 @@ fn assignment<'a>(before: &'a str, separator: &str, after: &'a str) -> Option<(&
     let value = text.split(ends).next()?;
     // The quote in `echo "password: " >&2` ends a text, so a space follows it.
     let is_prose = value.starts_with(' ') || (quoted.is_none() && value.trim().contains(' '));
-    (!is_prose && is_literal(value)).then_some((name, value))
+    // A generated password may have any character. In quotes and in an environment variable, a
+    // bracket is no code.
+    let is_environment = separator == "=" && is_variable_name(name);
+    let is_value = if quoted.is_some() || is_environment {
+        !is_expanded(value)
+    } else {
+        is_literal(value)
+    };
+    (!is_prose && is_value).then_some((name, value))
+}
+
+/// Whether a shell or a template replaces the beginning of a word.
+fn is_expanded(word: &str) -> bool {
+    if let Some(name) = word.strip_prefix('$') {
+        // `$1` is an argument, but no variable is called `9kQ`.
+        return name.len() == 1 || !name.starts_with(|first: char| first.is_ascii_digit());
+    }
+    word.starts_with(['`', '\\']) || word.starts_with("{{")
+}
+
+fn is_variable_name(name: &str) -> bool {
+    !name.contains(|letter: char| letter.is_ascii_lowercase())
+}
+
+fn is_switch(value: &str) -> bool {
+    SWITCHES.iter().any(|word| value.eq_ignore_ascii_case(word))
 }
 
 /// Whether a word in free text is a value, and not a variable, a command or the start of a block.
@@ -355,14 +401,17 @@ fn is_literal(word: &str) -> bool {
     !word.starts_with(['$', '`', '{', '[', '|', '>', '<', '\\']) && !word.contains('(')
 }
 
-/// Returns the password of a URL, which is given without its scheme.
+/// Returns the password or the token in a URL, which is given without its scheme.
 fn url_password(url: &str) -> Option<&str> {
     let authority = url.split(['/', ' ', '"', '\'', ',']).next()?;
     let (login, _) = authority.rsplit_once('@')?;
-    let (user, password) = login.split_once(':')?;
+    let Some((user, password)) = login.split_once(':') else {
+        let is_token = login.len() >= URL_TOKEN_MIN && !is_plain_name(login);
+        return (is_token && !is_expanded(login) && !is_placeholder(login)).then_some(login);
+    };
     // The colon in `${LOGIN:-me}` belongs to the variable.
     let is_in_variable = user.contains("${") && !user.contains('}');
-    (is_literal(password) && !is_placeholder(password) && !is_in_variable).then_some(password)
+    (!is_expanded(password) && !is_placeholder(password) && !is_in_variable).then_some(password)
 }
 
 /// Whether the value of a field, a variable or an argument is a credential.
@@ -372,13 +421,17 @@ fn is_credential(name: &str, value: &str) -> bool {
     let ends_with = |endings: &[&str]| endings.iter().any(|ending| letters.ends_with(ending));
     // Short names must be whole words, or `bypass` would match.
     let last_word = lower.rsplit(['-', '_', '.']).next().unwrap_or_default();
-    let is_named = ends_with(&NAMES) || ["pass", "pwd"].contains(&last_word) || lower == "auth";
-    let is_variable_name = !name.contains(|letter: char| letter.is_ascii_lowercase());
-    let is_meant =
-        is_named || (ends_with(&AMBIGUOUS_NAMES) && (is_variable_name || !is_plain_name(value)));
+    // A registry's `auth` is `USER:PASSWORD` in base64.
+    let is_login = lower == "auth"
+        && STANDARD
+            .decode(value)
+            .is_ok_and(|text| text.contains(&b':'));
+    let is_named = ends_with(&NAMES) || ["pass", "pwd"].contains(&last_word) || is_login;
+    let is_meant = is_named
+        || (ends_with(&AMBIGUOUS_NAMES) && (is_variable_name(name) || !is_plain_name(value)));
     is_meant
         && !REFERENCES.iter().any(|part| letters.contains(part))
-        && !SWITCHES.iter().any(|word| value.eq_ignore_ascii_case(word))
+        && !is_switch(value)
         && !is_placeholder(value)
         && !value.split(' ').any(is_shell_variable)
         && !is_path(value)
@@ -402,7 +455,8 @@ fn is_plain_name(value: &str) -> bool {
 /// capital letters.
 fn is_path(value: &str) -> bool {
     let is_in_path = |letter: char| matches!(letter, 'a'..='z' | '0'..='9' | '/' | '.' | '-' | '_');
-    value.starts_with('/') && value.chars().all(is_in_path)
+    let path = value.strip_prefix("file:").unwrap_or(value);
+    path.starts_with('/') && path.chars().all(is_in_path)
 }
 
 #[cfg(test)]
