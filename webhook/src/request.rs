@@ -5,6 +5,7 @@ use crate::paths::Paths;
 use crate::review::denial::FailedLookup;
 use crate::review::field::FieldError;
 use ichor_core::common::warning::Warning;
+use ichor_core::git::source::Replacement;
 use ichor_crds::{ABANDON, MachineTarget, Selectable};
 use kube::core::object::{HasSpec, HasStatus};
 use serde::de::DeserializeOwned;
@@ -45,6 +46,8 @@ pub(crate) trait AdmissionKind:
     const IS_SLOW: bool = false;
     /// Whether each object requests one action. A copy of such an object starts nothing [copies-start-nothing].
     const IS_ACTION: bool = false;
+    /// The fields that an applied file removes by setting another field, whoever has set them.
+    const REPLACEMENTS: &'static [Replacement] = &[];
 
     /// The results of the lookups for the rules. A failed lookup denies the request, unless this type contains the
     /// failure.

@@ -1,4 +1,5 @@
-//! Lets an applied file move the text of a TalosConfigPatch into a Secret, or back [git-wins].
+//! Lets an applied file replace a field with its alternative, such as the text of a
+//! TalosConfigPatch with a `secretRef` [git-wins].
 //!
 //! An apply does not remove a field that another program has set. So a file with `secretRef` would
 //! leave the `patch` of `ichor config patch` in place, and the API server would reject the object
@@ -6,24 +7,29 @@
 
 use serde_json::Value;
 
-/// Returns the field of the spec that an update must drop: `patch` or `secretRef`, if an applied
-/// file has just replaced it with the other field.
+/// Two fields of a spec that exclude each other.
+#[derive(Clone, Copy, Debug)]
+pub struct Replacement {
+    /// The field that a file sets.
+    pub added: &'static str,
+    /// The stored field that must go.
+    pub replaced: &'static str,
+}
+
+/// Whether an update must drop a field of the spec, because an applied file has just replaced it.
 ///
 /// `managed_fields` and the annotation `last_applied` are those of the updated object. A file or an
 /// edit that sets both fields drops nothing, so that it is rejected.
-pub fn replaced_field(
+pub fn is_replaced(
+    Replacement { added, replaced }: Replacement,
     spec: &Value,
     old_spec: &Value,
     managed_fields: &[Value],
     last_applied: Option<&str>,
-) -> Option<&'static str> {
-    let (added, replaced) = if old_spec.get("patch").is_some() {
-        ("secretRef", "patch")
-    } else {
-        ("patch", "secretRef")
-    };
-    if spec.get(added).is_none() || spec.get(replaced)? != old_spec.get(replaced)? {
-        return None;
+) -> bool {
+    let is_left_over = spec.get(replaced).is_some() && spec.get(replaced) == old_spec.get(replaced);
+    if spec.get(added).is_none() || !is_left_over {
+        return false;
     }
     let has_only_added = |fields: &Value, prefix: &str| {
         let has = |name: &str| fields.get(format!("{prefix}{name}")).is_some();
@@ -35,7 +41,7 @@ pub fn replaced_field(
     let is_applied_by_client = last_applied
         .and_then(|text| serde_json::from_str::<Value>(text).ok())
         .is_some_and(|file| has_only_added(&file["spec"], ""));
-    (is_applied_on_server || is_applied_by_client).then_some(replaced)
+    is_applied_on_server || is_applied_by_client
 }
 
 #[cfg(test)]
@@ -62,7 +68,11 @@ mod tests {
         ] {
             let entry = json!({"operation": operation, "fieldsV1": {"f:spec": fields}});
             let annotation = applied.map(|spec| json!({"spec": spec}).to_string());
-            let found = replaced_field(&both, old, std::slice::from_ref(&entry), annotation.as_deref());
+            let found = [("secretRef", "patch"), ("patch", "secretRef")]
+                .into_iter()
+                .map(|(added, replaced)| Replacement { added, replaced })
+                .find(|pair| is_replaced(*pair, &both, old, std::slice::from_ref(&entry), annotation.as_deref()))
+                .map(|pair| pair.replaced);
             assert_eq!(found, want, "{entry} {annotation:?}");
         }
     }

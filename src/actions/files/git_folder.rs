@@ -78,7 +78,8 @@ impl GitFolder {
         write_without_overwriting(folder, files)
     }
 
-    /// Returns a warning for each object that [`Self::write`] keeps out of Git.
+    /// Returns a warning for each object that [`Self::write`] keeps out of Git, and for each backup
+    /// without encryption.
     pub fn warnings(&self) -> Vec<String> {
         let describe = |object: &Value| {
             let (field, found) = Credential::first_in_object(object)?;
@@ -93,7 +94,18 @@ impl GitFolder {
                 object["metadata"]["name"].as_str()?
             ))
         };
-        self.objects.iter().filter_map(describe).collect()
+        let plain_backups = self
+            .objects
+            .iter()
+            .filter(|object| object["spec"]["noEncryption"] == true)
+            .map(|backup| {
+                format!(
+                    "TalosEtcdBackup {} stores every Secret of the cluster unencrypted, so its file has noEncryption: true. To encrypt, replace that field with encryption.recipients",
+                    backup["metadata"]["name"].as_str().unwrap_or_default()
+                )
+            });
+        let withheld = self.objects.iter().filter_map(describe);
+        withheld.chain(plain_backups).collect()
     }
 
     /// Formats an object as YAML, with a comment that names the host after each machine UUID.

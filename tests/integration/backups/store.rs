@@ -221,13 +221,29 @@ async fn snapshots_are_stored_verified_and_pruned_and_the_store_is_the_truth() -
 async fn a_second_backup_in_the_folder_takes_no_first_snapshot(desk: &Desk) -> Result<()> {
     let keys = desk.s3.keys()?;
     let create = format!(
-        "ichor backup create second --to {}/backups/prod --ca-file ca.crt --credentials-secret kept-s3 --no-encryption
-        kubectl delete talosetcdbackup second -n {NAMESPACE}",
+        "ichor backup create second --to {}/backups/prod --ca-file ca.crt --credentials-secret kept-s3 --no-encryption",
         desk.s3.endpoint
     );
     let advice = ["took no snapshot", "ichor backup now second"];
     check_output(&desk.sh(&create, "").await?, 0, &advice)?;
     ensure_eq!(desk.s3.keys()?, keys);
+
+    // A file with recipients replaces the `noEncryption` that the command has set.
+    let encryption = desk.backups.get("kept").await?.spec.encryption;
+    let file = json!({"apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosEtcdBackup", "spec": {"encryption": encryption}});
+    let how = kube::api::PatchParams::apply("kustomize-controller");
+    let applied = desk
+        .backups
+        .patch("second", &how, &kube::api::Patch::Apply(file))
+        .await?;
+    ensure_eq!(
+        (applied.spec.encryption, applied.spec.no_encryption),
+        (encryption, None::<bool>)
+    );
+    desk.ok(&format!(
+        "kubectl delete talosetcdbackup second -n {NAMESPACE}"
+    ))
+    .await?;
     Ok(())
 }
 

@@ -6,7 +6,7 @@ use crate::admission::stored::Stored;
 use crate::request::{AdmissionKind, DefaultValue, Facts};
 use crate::rules::common::recorded_annotations;
 use ichor_core::common::applied::LAST_APPLIED;
-use ichor_core::git::source::replaced_field;
+use ichor_core::git::source::is_replaced;
 use json_patch::jsonptr::PointerBuf;
 use json_patch::{AddOperation, Patch, PatchOperation, RemoveOperation, ReplaceOperation};
 use serde_json::{Value, json};
@@ -21,8 +21,8 @@ pub(crate) fn patch<K: AdmissionKind>(
     old: Option<&Stored<'_>>,
 ) -> Patch {
     let mut filled = spec(object, filled);
-    if K::KIND == "TalosConfigPatch" && facts.spec().is_some() {
-        filled.extend(old.and_then(|old| drop_replaced_source(object, old)));
+    if !K::REPLACEMENTS.is_empty() && facts.spec().is_some() {
+        filled.extend(old.and_then(|old| drop_replaced_field::<K>(object, old)));
     }
     let changes = facts.spec().is_some() && !restores(object, old, &filled);
     let mut recorded = Vec::from_iter(recorded_annotations(facts, changes));
@@ -42,15 +42,19 @@ pub(crate) fn patch<K: AdmissionKind>(
     Patch(operations)
 }
 
-/// Removes `patch` or `secretRef` from a TalosConfigPatch whose file now has the other field.
-fn drop_replaced_source(object: &Stored<'_>, old: &Stored<'_>) -> Option<PatchOperation> {
-    let field = replaced_field(
-        &object.spec().ok()?,
-        &old.spec().ok()?,
-        &object.managed_fields(),
-        object.annotation(LAST_APPLIED),
-    )?;
-    let path = PointerBuf::from_tokens(["spec", field]);
+/// Removes a field from the spec of an object whose file now has the alternative to that field.
+fn drop_replaced_field<K: AdmissionKind>(
+    object: &Stored<'_>,
+    old: &Stored<'_>,
+) -> Option<PatchOperation> {
+    let spec = object.spec().ok()?;
+    let old_spec = old.spec().ok()?;
+    let managed_fields = object.managed_fields();
+    let last_applied = object.annotation(LAST_APPLIED);
+    let found = K::REPLACEMENTS
+        .iter()
+        .find(|pair| is_replaced(**pair, &spec, &old_spec, &managed_fields, last_applied))?;
+    let path = PointerBuf::from_tokens(["spec", found.replaced]);
     Some(PatchOperation::Remove(RemoveOperation { path }))
 }
 

@@ -22,6 +22,7 @@ use crate::rules::common::{self, cluster_missing, immutable_cluster};
 use crate::rules::rendered::{self, LOOKUP_SUBJECT, Sources};
 use crate::rules::target::labels;
 use ichor_core::config::fleet::{Verdict, may_delete};
+use ichor_core::git::source::Replacement;
 use ichor_core::machines::patches::hostnames;
 use ichor_crds::{LocalReference, MachineTarget, TalosConfigPatch, TalosConfigPatchSpec};
 use ichor_machineconfig::CONTRACTS;
@@ -49,6 +50,16 @@ impl AdmissionKind for TalosConfigPatch {
     const PATHS: Paths = paths!("talosconfigpatches");
     /// A patch is tested on whole configurations.
     const IS_SLOW: bool = true;
+    const REPLACEMENTS: &'static [Replacement] = &[
+        Replacement {
+            added: "secretRef",
+            replaced: "patch",
+        },
+        Replacement {
+            added: "patch",
+            replaced: "secretRef",
+        },
+    ];
     type Findings = Findings;
 
     const FIELDS: &'static [FieldRule<Self>] = &[references, contract, target, blank::target];

@@ -12,6 +12,7 @@ use crate::request::{AdmissionKind, FieldRule, Rule, WarningRule, warnings};
 use crate::review::denial::FailedLookup;
 use crate::rules::applied_annotations;
 use crate::rules::common::cluster_missing;
+use ichor_core::git::source::Replacement;
 use ichor_crds::{TalosEtcdBackup, TalosEtcdBackupSpec};
 use tokio::try_join;
 
@@ -30,6 +31,10 @@ pub(crate) struct Findings {
 impl AdmissionKind for TalosEtcdBackup {
     const KIND: &'static str = "TalosEtcdBackup";
     const PATHS: Paths = paths!("talosetcdbackups");
+    const REPLACEMENTS: &'static [Replacement] = &[Replacement {
+        added: "encryption",
+        replaced: "noEncryption",
+    }];
     type Findings = Findings;
 
     const FIELDS: &'static [FieldRule<Self>] = &[
