@@ -13,6 +13,7 @@ use ichor_crds::{MachineReclaim, RETRY, TalosCluster, TalosMachine, TalosOperati
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Secret;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use kube::api::{Patch, PatchParams, PostParams};
 use kube::{Api, Client, Resource, ResourceExt as _};
 use serde_json::json;
@@ -47,17 +48,21 @@ pub async fn pause_if_restored(client: &Client, namespace: &str) {
 
 async fn try_pause_if_restored(client: &Client, namespace: &str) -> Result<(), kube::Error> {
     let leases: Api<Lease> = Api::namespaced(client.clone(), namespace);
-    let holder = leases
-        .get_opt(MARK_LEASE)
-        .await?
-        .and_then(|lease| lease.spec?.holder_identity);
-    if holder.is_none_or(|holder| holder.is_empty()) {
+    let mut mark = leases.get_opt(MARK_LEASE).await?.unwrap_or_default();
+    let spec = mark.spec.get_or_insert_default();
+    if spec.holder_identity.as_deref().is_none_or(str::is_empty) {
         return Ok(());
     }
     tracing::warn!(
         "etcd was restored: unfinished requests and changes of machines wait for a person"
     );
     let now = clock::now();
+    // The time is stored before the operations are listed. So a wipe that a file creates again is
+    // either paused below, or marked as a copy by admission [git-repeats-nothing].
+    spec.acquire_time = Some(MicroTime(now));
+    leases
+        .replace(MARK_LEASE, &PostParams::default(), &mark)
+        .await?;
     let operations: Api<TalosOperation> = Api::namespaced(client.clone(), namespace);
     for operation in rewrite_statuses(client, namespace, |operation| {
         restored::operation(operation, now)

@@ -7,15 +7,35 @@ use crate::operations::{interrupted, is_over, policy};
 use crate::reclaim::{Draft, Ending};
 use ichor_crds::conditions::reclaim::COPIED;
 use ichor_crds::{
-    MachineReclaim, MachineReclaimStatus, ReclaimPhase, RotatedCas, TalosCluster,
+    MachineReclaim, MachineReclaimStatus, REQUESTED_BY, ReclaimPhase, RotatedCas, TalosCluster,
     TalosClusterStatus, TalosMachine, TalosMachineStatus, TalosOperation, TalosOperationStatus,
 };
 use k8s_openapi::jiff::Timestamp;
 use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 
 /// Name of the Lease that tells a new leader that etcd was restored. The Lease has a holder in each
-/// snapshot that Ichor takes of its own cluster, and also gets a holder after each restore.
+/// snapshot that Ichor takes of its own cluster, and also gets a holder after each restore. Its
+/// `acquireTime` says when a leader has last noticed a restore.
 pub const MARK_LEASE: &str = "ichor-restored";
+
+/// Gives Ichor's objects in the `List` of a snapshot a requester, if they have none. By that
+/// annotation, admission recognizes a restore, and only warns about their defects
+/// [old-defects-may-stay].
+pub fn mark_as_restored(list: &mut Value) {
+    let items = list.get_mut("items").and_then(Value::as_array_mut);
+    for item in items.into_iter().flatten() {
+        if item["kind"] == "Secret" {
+            continue;
+        }
+        let Some(Value::Object(metadata)) = item.get_mut("metadata") else {
+            continue;
+        };
+        if let Value::Object(annotations) = metadata.entry("annotations").or_insert(json!({})) {
+            annotations.entry(REQUESTED_BY).or_insert(json!("unknown"));
+        }
+    }
+}
 
 /// Returns a status that pauses an unfinished operation, which may have been completed or deleted
 /// after the snapshot. Returns `None` for a finished operation.

@@ -265,6 +265,17 @@ fn the_first_snapshot_is_due_unless_the_store_may_have_one_of_the_cluster() {
     }
 }
 
+#[test]
+fn the_objects_of_a_snapshot_without_requesters_are_marked_as_restored() {
+    let list = |metadata: Value| json!({"items": [{"kind": "Secret", "metadata": {}}, {"kind": "TalosStorage", "metadata": metadata}]});
+    let by = |name: &str| json!({"annotations": {ichor_crds::REQUESTED_BY: name}});
+    for (metadata, want) in [(json!({}), "unknown"), (by("alice"), "alice")] {
+        let mut objects = list(metadata);
+        restored::mark_as_restored(&mut objects);
+        assert_eq!(objects, list(by(want)));
+    }
+}
+
 fn reported(
     spec: &Value,
     last: Option<&str>,

@@ -31,7 +31,7 @@ const FIRST_APPLY: Duration = Duration::from_hours(1);
 
 /// Why an operation from a file is a copy, for messages.
 pub const WHY_COPY: &str =
-    "it may have run before (a known name, or a TalosCluster under an hour old)";
+    "it may have run before (a known name, or a new or restored TalosCluster)";
 
 /// What a request does if it runs a second time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -86,11 +86,24 @@ pub fn may_lack_record(cluster: &TalosCluster, now: Option<Timestamp>) -> bool {
     let is_from_file = is_applied(cluster) || Tool::of(&cluster.metadata).is_some();
     let may_have_history =
         is_exported(cluster) || (is_from_file && !is_created_by_command(cluster));
-    let is_young = match (cluster.creation_timestamp(), now) {
-        (Some(created), Some(now)) => elapsed(created.0, now) < FIRST_APPLY,
-        (None, _) | (_, None) => true,
-    };
-    may_have_history && is_young
+    let created = cluster.creation_timestamp();
+    may_have_history && created.is_none_or(|created| is_before_first_apply(created.0, now))
+}
+
+/// Whether the record may lack requests because etcd of Ichor's own cluster has just been restored,
+/// which turns the record back in time. `mark` is the Lease
+/// [`MARK_LEASE`](crate::backup::restored::MARK_LEASE).
+pub fn is_record_restored(mark: &Lease, now: Option<Timestamp>) -> bool {
+    let restored = mark
+        .spec
+        .as_ref()
+        .and_then(|spec| spec.acquire_time.as_ref());
+    restored.is_some_and(|restored| is_before_first_apply(restored.0, now))
+}
+
+/// Whether old files may still be applied for the first time since the record was lost.
+fn is_before_first_apply(lost: Timestamp, now: Option<Timestamp>) -> bool {
+    now.is_none_or(|now| elapsed(lost, now) < FIRST_APPLY)
 }
 
 /// Returns how to get rid of a copy that the next apply would create again. Returns `None` for a
@@ -238,6 +251,22 @@ mod tests {
         for (number, want) in [(0, false), (1_000, true), (4_000, true)] {
             let name = format!("reset-worker-{number}");
             assert_eq!(is_recorded(&lease, &name, &deleted.spec), want, "{name}");
+        }
+    }
+
+    #[test]
+    fn the_record_is_not_trusted_for_an_hour_after_a_restore() {
+        let restored = json!({"acquireTime": "1970-01-01T00:00:00.000000Z"});
+        // A holder alone also shows a snapshot that has just begun.
+        let held = json!({"holderIdentity": "restore"});
+        for (spec, age, want) in [
+            (&restored, 3_599, true),
+            (&restored, 3_600, false),
+            (&held, 0, false),
+        ] {
+            let mark = serde_json::from_value(json!({"spec": spec})).expect("a Lease");
+            let now = Timestamp::from_second(age).ok();
+            assert_eq!(is_record_restored(&mark, now), want, "{spec} {age}");
         }
     }
 

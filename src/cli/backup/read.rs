@@ -13,6 +13,7 @@ use crate::cli::output::{self, OutputFormat};
 use crate::cli::screen::{Label, Line, Screen};
 use anyhow::{Context as _, Result, ensure};
 use ichor_core::backup::File;
+use ichor_core::backup::restored::mark_as_restored;
 use ichor_crds::{Snapshot, TalosEtcdBackup};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt as _;
@@ -202,9 +203,10 @@ pub async fn download(args: &DownloadArgs) -> Result<Outcome> {
                 snapshot.name
             )
         })?;
-        let json = serde_json::from_str::<serde_json::Value>(&text)
+        let mut json = serde_json::from_str::<serde_json::Value>(&text)
             .ok()
             .context("the objects are not JSON")?;
+        mark_as_restored(&mut json);
         let pretty = serde_json::to_string_pretty(&json)?;
         write_private(path, &pretty).with_context(|| writing_context(path))?;
         screen.print(&[Line::step(

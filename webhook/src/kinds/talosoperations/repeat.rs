@@ -6,6 +6,7 @@ use crate::ports::LookupError;
 use crate::request::Origin;
 use crate::review::denial::FailedLookup;
 use crate::review::object_names::named;
+use ichor_core::backup::restored::MARK_LEASE;
 use ichor_core::git::repeats::{self, Harm};
 use ichor_core::operations::Request;
 use ichor_crds::{AUTOMATIC, TalosCluster, TalosOperationSpec};
@@ -65,5 +66,9 @@ async fn may_lack_record(
         .and_then(|time| time.parse().ok());
     // The validating webhook rejects an operation without a cluster. But a tool that applies files
     // in parallel may create the cluster between the two webhooks.
-    Ok(cluster.is_none_or(|cluster| repeats::may_lack_record(&cluster, now)))
+    if cluster.is_none_or(|cluster| repeats::may_lack_record(&cluster, now)) {
+        return Ok(true);
+    }
+    let mark = lookups.lease(MARK_LEASE).await?;
+    Ok(mark.is_some_and(|mark| repeats::is_record_restored(&mark, now)))
 }
