@@ -4,6 +4,7 @@
 //! both make. Its dry run also has no Secrets, and misses the mistakes in them.
 
 use ichor_core::config::configuration::Objects;
+use ichor_core::config::fleet::Fleet;
 use ichor_core::config::patch_text::allowed_by;
 use ichor_machineconfig::{Finding, Secrets, Weight, findings_allowing};
 use kube::ResourceExt as _;
@@ -40,6 +41,40 @@ pub(super) fn missed_by_admission(objects: &Objects) -> Vec<Advice> {
         }
     }
     attribute(objects, missed)
+}
+
+/// Returns what admission refuses in the patches from Secrets, such as a harmful value or a wrong
+/// merge. The webhook reads the Secret of a patch, but the dry run of the files does not.
+pub(super) fn refused_in_secrets(objects: &Objects) -> Vec<Advice> {
+    let secrets = Secrets::placeholders("sample");
+    let machine = &objects.machine;
+    let fleet = Fleet::new(&objects.cluster, [], &objects.patches, []);
+    let mut advice = Vec::new();
+    for (index, patch) in objects.patches.iter().enumerate() {
+        if patch.spec.secret_ref.is_none() {
+            continue;
+        }
+        let mut others = objects.clone();
+        others.patches.remove(index);
+        let without = Fleet::new(&others.cluster, [], &others.patches, []);
+        let mut refusals = fleet.added_merge_conflicts(&without, [machine, machine]);
+        if let Ok(before) = others.render(None, &secrets)
+            && let Ok(after) = objects.render(None, &secrets)
+        {
+            refusals.extend(
+                fleet
+                    .judge(machine, &before, &after, Weight::Invalid)
+                    .refusals,
+            );
+        }
+        advice.extend(refusals.into_iter().map(|text| Advice {
+            patch: patch.name_any(),
+            path: "spec.secretRef",
+            text,
+            weight: Weight::Rejected,
+        }));
+    }
+    advice
 }
 
 /// Removes the patches from the last to the first, and attributes each finding to the patch with

@@ -3,7 +3,7 @@
 //!
 //! Admission cannot do this check, because it must accept objects in any order.
 
-use super::advice::missed_by_admission;
+use super::advice::{missed_by_admission, refused_in_secrets};
 use super::report::{Object, Report, Severity};
 use super::severity_of_rejection;
 use ichor_core::config::configuration::{ConfigurationError, Objects};
@@ -171,7 +171,8 @@ impl<'a> Inputs<'a> {
         report.rendered += 1;
         let has_unread_patch = objects.patches.len() < self.patches.len();
         let Some(error) = render_error(&objects) else {
-            for advice in missed_by_admission(&objects) {
+            let missed = missed_by_admission(&objects).into_iter();
+            for advice in missed.chain(refused_in_secrets(&objects)) {
                 let Some(index) = self.index_of_patch(&advice.patch) else {
                     continue;
                 };

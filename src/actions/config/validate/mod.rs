@@ -142,13 +142,17 @@ fn report_leaks(sources: &[Source], report: &mut Report) {
             continue;
         };
         let path = source.path.as_deref();
-        let severity = if path.is_some_and(committed::would_be_committed) {
-            Severity::Error
-        } else {
-            Severity::Warning
-        };
+        let is_committed = path.is_some_and(committed::would_be_committed);
         for leak in leaks {
-            report.add(severity, &source.name, leak.line, leak.text);
+            if is_committed {
+                let text = format!(
+                    "{}. Git would commit this file; to keep it out, add it to .gitignore, and run git rm --cached if Git tracks it",
+                    leak.text
+                );
+                report.add(Severity::Error, &source.name, leak.line, text);
+            } else {
+                report.add(Severity::Warning, &source.name, leak.line, leak.text);
+            }
         }
     }
 }

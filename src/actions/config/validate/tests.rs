@@ -637,6 +637,37 @@ async fn a_rejection_is_an_error_unless_a_machine_or_a_secret_may_disprove_it() 
     }
 }
 
+#[tokio::test]
+async fn what_admission_refuses_in_a_decrypted_secret_is_an_error() {
+    let patch = |name: &str, source: &str| {
+        format!(
+            "---\napiVersion: ichor.maesh.dev/v1alpha1\nkind: TalosConfigPatch\nmetadata: {{name: {name}}}\nspec: {{clusterRef: {{name: prod}}, {source}}}\n"
+        )
+    };
+    let from_secret = |text: &str| {
+        let secret = "---\napiVersion: v1\nkind: Secret\nmetadata: {name: b}\nstringData";
+        patch("b", "secretRef: {name: b}") + &format!("{secret}: {{patch: \"{text}\"}}\n")
+    };
+    let container = |uid: u32| {
+        format!(
+            "{{apiVersion: v1alpha1, kind: ContainerConfig, name: a, image: registry.example/a:v1, runAs: {{uid: {uid}}}}}"
+        )
+    };
+    let harmful = from_secret("machine: {kubelet: {clusterDNS: ['10.96.0']}}");
+    let conflict =
+        patch("a", &format!("patch: '{}'", container(1000))) + &from_secret(&container(0));
+    let adopted = MACHINE.replace("spec:\n", "spec:\n  adopted: true\n");
+    let newest = CLUSTER.replace("v1.13.5", "v1.14.0");
+    for (cluster, patches, want) in [
+        (CLUSTER, harmful, "has no usable entry"),
+        (&*newest, conflict, "$patch: delete"),
+    ] {
+        let found = findings(&files(cluster, &adopted, &patches)).await;
+        let is_wanted = |line: &String| line.contains(" Error ") && line.contains(want);
+        assert!(found.iter().any(is_wanted), "{found:?}");
+    }
+}
+
 /// [never-show-secrets]
 #[tokio::test]
 async fn a_secret_is_an_error_only_in_a_file_that_git_would_commit() {
