@@ -125,7 +125,7 @@ impl Harm {
     fn new(setting: &str, problem: &str, (harm, value): (&'static str, &str)) -> Self {
         Self {
             text: format!(
-                "{setting} {problem}. To use it anyway, list {setting} in the patch's annotation {ALLOW_UNKNOWN}"
+                "{setting} {problem}. To use it anyway, apply the TalosConfigPatch as a file, with {setting} in its annotation {ALLOW_UNKNOWN}"
             ),
             identity: (harm, value.to_owned()),
         }

@@ -83,7 +83,7 @@ pub async fn confirm(
     lines.extend(with_flags(Label::Note, text, &named.unused_by(&found)));
     screen.print(&lines)?;
     if start.dry_run {
-        let text = "with --yes or a piped answer, this plan starts only if you add:";
+        let text = "in a script, this plan starts only if you add:";
         screen.print(&with_flags(Label::Note, text, &missing))?;
         args.end
             .output

@@ -30,6 +30,6 @@ fn applied<K: AdmissionKind>(facts: &Facts<K>, action: OneTimeAction) -> Option<
     if !is_applied || facts.is_exported {
         return None;
     }
-    let refusal = action.refusal(&facts.namespace);
+    let refusal = action.refusal(&facts.name, &facts.namespace);
     Some(FieldError::forbidden(refusal.path, refusal.text))
 }

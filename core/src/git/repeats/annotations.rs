@@ -6,7 +6,7 @@
 
 use super::Harm;
 use crate::common::schema::Mistake;
-use ichor_crds::{BACKUP_NOW, OperationKind, RETRY, YES};
+use ichor_crds::{BACKUP_NOW, OperationKind, RETRY, YES, is_object_name};
 use serde::Deserialize as _;
 use serde_json::Value;
 
@@ -35,8 +35,8 @@ impl OneTimeAction {
         }
     }
 
-    /// Returns the refusal for an object in this namespace.
-    pub fn refusal(self, namespace: &str) -> Mistake {
+    /// Returns the refusal for the object with this name and namespace.
+    pub fn refusal(self, name: &str, namespace: &str) -> Mistake {
         let (effect, resource) = match self {
             Self::Bootstrap => ("may bootstrap etcd again", "taloscluster"),
             Self::RetryOfWipe => (
@@ -49,8 +49,10 @@ impl OneTimeAction {
             ),
         };
         let annotation = self.annotation();
+        // The name of a file is not validated yet, and `generateName` leaves none.
+        let name = if is_object_name(name) { name } else { "NAME" };
         let text = format!(
-            "may not be set in an applied file, because every apply {effect}. Remove it from the file. To request it once: kubectl annotate {resource} NAME -n {namespace} {annotation}={YES}"
+            "may not be set in an applied file, because every apply {effect}. Remove it from the file. To request it once: kubectl annotate {resource} {name} -n {namespace} {annotation}={YES}"
         );
         Mistake::new(format!("metadata.annotations[{annotation}]"), text)
     }
@@ -67,7 +69,8 @@ pub fn refusal_of_file(file: &Value, namespace: &str) -> Option<Mistake> {
         _ => return None,
     };
     let is_requested = file["metadata"]["annotations"][action.annotation()] == YES;
-    is_requested.then(|| action.refusal(namespace))
+    let name = file["metadata"]["name"].as_str().unwrap_or_default();
+    is_requested.then(|| action.refusal(name, namespace))
 }
 
 #[cfg(test)]

@@ -280,6 +280,12 @@ async fn an_applied_file_may_not_request_a_snapshot() {
     update(stub(), &stored(&[]), &applied)
         .await
         .check("metadata.annotations[ichor.maesh.dev/backup-now]: Forbidden: may not be set in an applied file");
+    let response = create(stub(), &applied).await;
+    assert!(
+        response
+            .message
+            .contains("kubectl annotate talosetcdbackup nightly -n ")
+    );
     let response = create(stub(), &restored(applied)).await;
     response.check_warning("every apply takes a snapshot");
 }
