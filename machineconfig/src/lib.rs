@@ -58,7 +58,7 @@ pub use inventory::{Inventory, Part};
 pub use keys::Keys;
 pub use merged::MergedField;
 pub use node::NodeChanges;
-pub use patch::{MergeConflict, Patch, merge_conflicts};
+pub use patch::{MergeConflict, Patch, RankedPatch, merge_conflicts};
 pub use protect::{Circumstances, Forbidden, Protected, Trial, protected_changes};
 pub use reject::{
     DENIED_API_SERVER_ARGUMENTS, Finding, Rejection, Weight, findings, findings_allowing,
@@ -66,7 +66,7 @@ pub use reject::{
     size_problem, static_pod_files, subnet_problems,
 };
 pub use render::{
-    Input, RankedPatch, RenderError, Running, Skipped, disk_expression, kubernetes_version, render,
+    Input, RenderError, Running, Skipped, disk_expression, kubernetes_version, render,
     render_noting,
 };
 pub use sample::{CONTRACTS, contract_of, sample};

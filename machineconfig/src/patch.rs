@@ -20,6 +20,17 @@ use serde_json::Value;
 #[derive(Clone)]
 pub struct Patch(Form);
 
+/// A patch with its rank. Patches are applied in ascending order of priority, then of name.
+#[derive(Clone, Copy)]
+pub struct RankedPatch<'a> {
+    /// `spec.priority` of the TalosConfigPatch.
+    pub priority: i32,
+    /// The name of the TalosConfigPatch.
+    pub name: &'a str,
+    /// The parsed patch. Whether it changes protected fields is tested before (see [`Patch::try_on`]).
+    pub patch: &'a Patch,
+}
+
 #[derive(Clone)]
 enum Form {
     Merge(Vec<Step>),

@@ -6,6 +6,9 @@ use serde_json::Value;
 /// The kind of the main document, which has the fields `machine` and `cluster`.
 pub(super) const MAIN: &str = "v1alpha1";
 
+/// The value of a setting that is removed, as in a diff.
+pub(super) const NONE: &str = "(none)";
+
 /// Returns the value at a JSON pointer in the first document of a kind.
 pub(super) fn find<'a>(config: &'a Config, kind: &str, pointer: &str) -> Option<&'a Value> {
     let document = config

@@ -1,14 +1,29 @@
 //! Finds changes that interrupt the cluster while every machine stays healthy, so that no health
 //! check would report them. Ichor restarts no Pod itself.
 
-use super::lookup::{MAIN, find};
-use super::risks::{NONE, is_of_api_server};
+use super::lookup::{MAIN, NONE, find};
 use ichor_crds::{Acceptance, RiskyChange};
 use ichor_machineconfig::{Config, Difference, Part};
 use serde_json::Value;
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 
 const API_SERVER_WARNING: &str = "the only API server restarts with this change, so the Kubernetes API is down for about a minute";
+
+/// The path prefixes of the API server's settings. Its CAs are not listed, because they change only
+/// in a rotation.
+pub(super) const API_SERVER_PATHS: [&str; 10] = [
+    "cluster.apiServer",
+    "cluster.controlPlane.localAPIServerPort",
+    "KubeAPIServerConfig",
+    "KubeAdmissionControlConfig",
+    "KubeAuditPolicyConfig",
+    "KubeAuthenticationConfig",
+    "KubeAuthenticationWebhookConfig",
+    "KubeAuthorizerConfig",
+    "KubeEtcdEncryptionConfig",
+    "KubeServiceAccountConfig",
+];
 
 /// The path prefixes of the scheduler's settings. Their version is part of an annotation of the API
 /// server's Pod (`k8s/render_config_static_pods.go`), so that Pod restarts with them.
@@ -45,7 +60,8 @@ pub(crate) fn may_lose_resolver(part: &Part, lost: &RiskyChange) -> bool {
     }
 }
 
-/// Returns the configured name servers, in the old and the new format.
+/// Returns the configured name servers, in the old and the new format. Talos ignores an entry that
+/// is no address.
 fn name_servers(config: &Config) -> BTreeSet<&str> {
     let in_document = find(config, "ResolverConfig", "/nameservers");
     let in_main = find(config, MAIN, "/machine/network/nameservers");
@@ -55,6 +71,7 @@ fn name_servers(config: &Config) -> BTreeSet<&str> {
         .filter_map(Value::as_array)
         .flatten()
         .filter_map(|server| server.get("address").unwrap_or(server).as_str())
+        .filter(|server| server.parse::<IpAddr>().is_ok())
         .collect()
 }
 
@@ -75,6 +92,11 @@ pub(crate) fn api_server_warning(differences: &[Difference]) -> Option<&'static 
         is_of_api_server(difference) || SCHEDULER_PATHS.iter().any(|start| path.starts_with(start))
     });
     restarts.then_some(API_SERVER_WARNING)
+}
+
+pub(super) fn is_of_api_server(difference: &Difference) -> bool {
+    let path = difference.path.trim_start_matches("document ");
+    API_SERVER_PATHS.iter().any(|start| path.starts_with(start))
 }
 
 #[cfg(test)]
@@ -138,6 +160,7 @@ mod tests {
             ("replaced", old(false, first), old(false, second), true),
             ("replaced in a document", new(first), new(second), true),
             ("moved to a document", old(false, first), new(first), false),
+            ("corrected", old(false, "192.0.2"), old(false, first), false),
             ("added", old(false, ""), old(false, first), false),
             ("forwarded", old(true, first), old(true, second), false),
         ] {

@@ -2,9 +2,9 @@
 //! [try-network-changes]. A *part* is a single setting that the change adds, edits or removes.
 
 use super::consequences::{KUBE_PRISM_WARNING, dns_warning, node_warning, old_node, token_warning};
-use super::lookup::{MAIN, find};
+use super::lookup::{MAIN, NONE, find};
 use super::reach::{blocked_pod_network, runs_ichor, subnets_losing_address};
-use super::restarts::lost_resolver;
+use super::restarts::{API_SERVER_PATHS, is_of_api_server, lost_resolver};
 use super::subnets::SubnetList;
 use super::untried::Untried;
 use crate::MachineExt as _;
@@ -17,9 +17,6 @@ use ichor_machineconfig::{Concealed, Config, DIFFERENCES_MAX, Difference, Effect
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
-
-/// The value of a setting that is removed, as in a diff.
-pub(super) const NONE: &str = "(none)";
 
 /// The maximum length that the CRDs allow for the setting and the values of a risky change.
 const TEXT_LENGTH_MAX: usize = 512;
@@ -54,21 +51,6 @@ const NETWORK_KINDS: [&str; 25] = [
 ];
 /// The fields of the main document for links and routes.
 const NETWORK_FIELDS: [&str; 2] = ["machine.network.interfaces", "machine.network.kubespan"];
-
-/// The path prefixes of the API server's settings. Its CAs are not listed, because they change only
-/// in a rotation.
-const API_SERVER_PATHS: [&str; 10] = [
-    "cluster.apiServer",
-    "cluster.controlPlane.localAPIServerPort",
-    "KubeAPIServerConfig",
-    "KubeAdmissionControlConfig",
-    "KubeAuditPolicyConfig",
-    "KubeAuthenticationConfig",
-    "KubeAuthenticationWebhookConfig",
-    "KubeAuthorizerConfig",
-    "KubeEtcdEncryptionConfig",
-    "KubeServiceAccountConfig",
-];
 
 /// What is risky about a change of a machine.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -411,11 +393,6 @@ fn is_of_network(difference: &Difference) -> bool {
 pub(crate) fn is_network_path(path: &str) -> bool {
     let kind = path.split([' ', ':']).next().unwrap_or_default();
     NETWORK_KINDS.contains(&kind) || NETWORK_FIELDS.iter().any(|field| path.starts_with(field))
-}
-
-pub(super) fn is_of_api_server(difference: &Difference) -> bool {
-    let path = difference.path.trim_start_matches("document ");
-    API_SERVER_PATHS.iter().any(|start| path.starts_with(start))
 }
 
 /// Returns a hash of the links, routes and firewall in a configuration.

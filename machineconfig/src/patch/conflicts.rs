@@ -5,11 +5,11 @@
 //! Instead, a write that adds such a conflict is refused. The merge of one patch with the generated
 //! configuration is no conflict, because it keeps safe defaults such as `anonymous`.
 
-use super::{Form, Step, take_step};
+use super::{Form, RankedPatch, Step, take_step};
 use crate::config::{Document, Id};
 use crate::merged::fields_in_document;
 use crate::sample::default_config;
-use crate::{RankedPatch, schema};
+use crate::schema;
 use ichor_crds::text::bounded;
 use serde_json::Value;
 use std::collections::HashMap;

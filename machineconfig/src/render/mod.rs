@@ -16,7 +16,7 @@ pub use install::disk_expression;
 pub use running::{Running, kubernetes_version};
 
 use crate::delete::Missing;
-use crate::{Config, Patch, Secrets, sample};
+use crate::{Config, RankedPatch, Secrets, sample};
 use draft::Draft;
 use ichor_crds::{MachineRole, TalosCluster, TalosMachineSpec, UserVolume};
 use std::collections::HashSet;
@@ -37,17 +37,6 @@ pub struct Input<'a> {
     pub volumes: &'a [&'a UserVolume],
     /// The patches that target the machine, in any order.
     pub patches: &'a [RankedPatch<'a>],
-}
-
-/// A patch with its rank. Patches are applied in ascending order of priority, then of name.
-#[derive(Clone, Copy)]
-pub struct RankedPatch<'a> {
-    /// `spec.priority` of the TalosConfigPatch.
-    pub priority: i32,
-    /// The name of the TalosConfigPatch.
-    pub name: &'a str,
-    /// The parsed patch. Whether it changes protected fields is tested before (see [`Patch::try_on`]).
-    pub patch: &'a Patch,
 }
 
 /// A deletion in a patch that has no effect, because neither the objects nor an earlier patch set the value.

@@ -18,6 +18,7 @@ mod render;
 mod running;
 mod secret;
 mod store;
+mod store_error;
 #[cfg(test)]
 mod tests;
 
@@ -32,4 +33,5 @@ pub use preview::{ClusterObjects, Preview};
 pub use render::{compare, redacted, render};
 pub use running::{OtherKeys, RunningConfigs};
 pub use secret::read_secrets;
-pub use store::{StoreError, Wanted, store_patch};
+pub use store::{Wanted, store_patch};
+pub use store_error::StoreError;

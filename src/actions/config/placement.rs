@@ -4,7 +4,7 @@
 //! As after an adoption, the Secret has the name of the patch, and no owner. With an owner, the
 //! only copy of the text would be lost when a tool deletes the patch and creates it again.
 
-use super::store::StoreError;
+use super::store_error::StoreError;
 use crate::actions::api::error::{ActionError, bounded};
 use crate::actions::api::{gitops, object, permission};
 use ichor_core::config::patch_text::contract_of;

@@ -47,7 +47,6 @@ pub async fn await_storage(
         None if is_enabled && tasks.iter().any(Task::reboots) => {
             let drains = tasks.iter().any(Task::needs_kubernetes);
             match runner.storage_problems(None).await {
-                Ok(None) => return None,
                 Ok(Some(problems)) => {
                     status.storage_baseline = Some(storage::baseline(&status, &problems, drains));
                 }
@@ -59,9 +58,9 @@ pub async fn await_storage(
                         storage::wait_if_worse(&[], Err(why), &accepted(facts)).map(report_wait)
                     });
                 }
-                // Go on without a baseline, because a reboot without a drain may be the way to
-                // repair the Kubernetes API.
-                Err(_) => return None,
+                // A cluster without Longhorn and Rook needs no baseline. Go on without one after an
+                // error too, because a reboot without a drain may repair the Kubernetes API.
+                Ok(None) | Err(_) => return None,
             }
         }
         None => return None,

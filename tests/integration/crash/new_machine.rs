@@ -1,7 +1,7 @@
 //! A machine in maintenance mode. Either discovery finds it, or a person approves it, and it becomes a control plane. If its configuration or
 //! the Bootstrap is lost, the person does what the condition says.
 
-use crate::crash::objects::{apply, configure, control_plane, secret};
+use crate::crash::objects::{apply, configure, control_plane, merge, secret};
 use crate::crash::points::Scenario;
 use crate::crash::work::{End, Work};
 use anyhow::{Result, bail, ensure};
@@ -201,9 +201,8 @@ impl Work for NewMachine {
         // The next calls are those of another boot, or of another attempt.
         self.node.forget_calls();
         if lost == reason::BOOTSTRAP_LOST {
-            let mut cluster = self.described();
-            cluster["metadata"]["annotations"] = json!({RETRY: "true"});
-            self.apply(&cluster).await?;
+            let retry = json!({"metadata": {"annotations": {RETRY: "true"}}});
+            merge(&self.kubectl, "taloscluster", &self.cluster, &retry).await?;
         } else {
             self.node.power_off();
             self.node.power_on();

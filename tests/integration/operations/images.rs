@@ -290,13 +290,8 @@ async fn adopted_machines_keep_their_schematic_until_the_spec_has_another() -> R
     let plan = "upgrade talos v1.13.77 --cluster boards --dry-run";
     check_output(&adopted.ichor(plan).await?, 0, &["has no Talos v1.13.77"])?;
     let unknown = format!("{host}/metal-installer-secureboot/{}", "0".repeat(64));
-    adopted
-        .fails(
-            &format!("v1.13.10 --image {unknown}"),
-            "unknown",
-            "could not pull",
-        )
-        .await?;
+    let upgrade = format!("v1.13.10 --image {unknown}");
+    adopted.fails(&upgrade, "unknown", "could not pull").await?;
 
     let schematic = |names: &str| json!({"schematic": format!("customization: {{systemExtensions: {{officialExtensions: [{names}]}}}}")});
     set(json!({"upgradePolicy": "manual"})).await?;

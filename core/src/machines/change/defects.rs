@@ -7,12 +7,10 @@
 //! with the fault that it is meant to fix, and must fail if that fault remains. So the status
 //! remembers what Ichor's changes have broken, until the machine is healthy again.
 
-use super::contact::{Arrival, arrival};
 use super::servers;
-use crate::last_change::{
-    ChangeState, Checks, ControllerWarning, FailedChecks, LastChange, Release, ServerKind, Stated,
-};
-use crate::machines::{ControllerLog, Facts, Reading, is_same};
+use super::suspicion::{is_accepted, is_own_reading, runs_unproven};
+use crate::last_change::{Checks, ControllerWarning, FailedChecks, LastChange, ServerKind, Stated};
+use crate::machines::{ControllerLog, Facts, Reading};
 use crate::talos::controllers::{self, Failed, Part, Purpose};
 use crate::talos::membership::health;
 use ichor_crds::conditions::controller as reason;
@@ -239,32 +237,11 @@ fn is_recovery_unread(facts: &Facts) -> bool {
         && !stored_defects(&facts.machine).controllers.is_empty()
 }
 
-/// Whether a person has accepted `tryAgain`, and so has declared that the change is not the cause.
-/// Its defects are then only warnings.
-pub(super) fn is_accepted(facts: &Facts) -> bool {
-    ChangeState::of(&facts.machine) == ChangeState::Released(Release::Accepted)
-}
-
 fn failed_controllers(facts: &Facts) -> impl Iterator<Item = &Failed> {
     match &facts.checks.controller_log {
         ControllerLog::Read(failed) => failed.iter(),
         ControllerLog::NotNeeded | ControllerLog::Unreadable => [].iter(),
     }
-}
-
-/// Whether the machine may be running a change with which it has not yet stayed healthy. This
-/// includes a revert, which has a trial but no record.
-pub(crate) fn runs_unproven(facts: &Facts) -> bool {
-    let last = LastChange::of(&facts.machine);
-    last.trial.is_some()
-        || (last.unproven().is_some() && (!last.was_staged() || arrival(facts) == Arrival::Arrived))
-}
-
-/// Whether a configured machine has responded, and has the identity of this TalosMachine.
-pub(crate) fn is_own_reading(facts: &Facts) -> bool {
-    facts
-        .running()
-        .is_some_and(|seen| is_same(&facts.machine, &seen.identity))
 }
 
 /// Returns the defects that the machine's status remembers.

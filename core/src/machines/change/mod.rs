@@ -24,6 +24,7 @@ pub(super) mod record;
 pub(super) mod send;
 pub(super) mod servers;
 pub(super) mod settings;
+pub(super) mod suspicion;
 pub(super) mod text;
 pub(super) mod tries;
 pub(crate) mod verdict;

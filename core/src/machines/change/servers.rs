@@ -4,7 +4,7 @@
 //! Ichor checks the servers of a kind before it sends a change of them, and then until that change
 //! is proven. Their silence is a defect, unless they were silent before.
 
-use super::defects::{is_accepted, is_own_reading, runs_unproven};
+use super::suspicion::{is_accepted, is_own_reading, runs_unproven};
 use crate::common::text::{LINE_MAX, listed, shorten};
 use crate::last_change::{Checks, LastChange, ServerKind, Stated, unproven_content};
 use crate::machines::{Facts, Servers};

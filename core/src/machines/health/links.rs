@@ -6,7 +6,7 @@ use crate::common::text::{LINE_MAX, shorten};
 use crate::config::links::Links;
 use crate::config::risks::is_network_path;
 use crate::last_change::unproven_content;
-use crate::machines::change::defects::{is_own_reading, runs_unproven};
+use crate::machines::change::suspicion::{is_own_reading, runs_unproven};
 use crate::machines::hold::set_condition;
 use crate::machines::{Facts, Trial};
 use ichor_crds::TalosMachineStatus;

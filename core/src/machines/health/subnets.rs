@@ -3,7 +3,7 @@
 
 use crate::HasConditions as _;
 use crate::machines::Facts;
-use crate::machines::change::defects::{is_own_reading, runs_unproven};
+use crate::machines::change::suspicion::{is_own_reading, runs_unproven};
 use crate::machines::hold::set_condition;
 use crate::talos::controllers::{Subnets, describe_subnets};
 use ichor_crds::conditions::OUTSIDE_SUBNETS;

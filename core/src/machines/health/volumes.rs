@@ -3,7 +3,7 @@
 
 use crate::HasConditions as _;
 use crate::common::text::{LINE_MAX, listed, shorten};
-use crate::machines::change::defects::is_own_reading;
+use crate::machines::change::suspicion::is_own_reading;
 use crate::machines::hold::set_condition;
 use crate::machines::{Facts, Settings};
 use crate::talos::volumes::{Problem, Unready, Volumes};

@@ -74,7 +74,7 @@ const WITHOUT_STEP: [WithoutStep; 11] = [
         source: "backup",
         remedy_in_message: "ClaimNotMounted InvalidSchedule PortBlocked RetentionFailed SnapshotFailed \
             StoreUnavailable",
-        never_asks: "Scheduled Suspended",
+        never_asks: "AwaitingEtcd Scheduled Suspended",
     },
     WithoutStep {
         source: "access",

@@ -8,9 +8,10 @@ use crate::last_change::{
     ChangeState, LastChange, has_failed_try, is_active, is_trying, reboot_record, trial_record,
     try_record, unproven_content,
 };
-use crate::machines::change::defects::{Usability, is_own_reading, usability};
+use crate::machines::change::defects::{Usability, usability};
 use crate::machines::change::reboot::{has_inherited_record, was_requested};
 use crate::machines::change::servers::has_unread_servers;
+use crate::machines::change::suspicion::is_own_reading;
 use crate::machines::change::tries::running_hash;
 use crate::machines::change::verdict::is_blamed;
 use crate::machines::{ControllerLog, Facts, Settings, is_same, rules};
