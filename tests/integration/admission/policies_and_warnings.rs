@@ -216,7 +216,7 @@ pub const WARNINGS: &[(&str, &str, &str, &str)] = &[
     (
         "TalosOperation",
         "wide_target",
-        "`target: {}`, or an empty field in the target of an operation from a backup or an export",
+        "`target: {}` in an applied file, or an empty field in the target of an operation from a backup or an export",
         WIDE_TARGET,
     ),
     (
@@ -372,7 +372,7 @@ pub const WARNINGS: &[(&str, &str, &str, &str)] = &[
     (
         "TalosConfigPatch",
         "wide_target",
-        "`target: {}`, an empty field in the target of an existing or restored object, or an update that removes the target's list of machines",
+        "`target: {}` in an applied file, an empty field in the target of an existing or restored object, or an update that removes the target's list of machines",
         WIDE_TARGET,
     ),
     (
@@ -492,7 +492,7 @@ pub const WARNINGS: &[(&str, &str, &str, &str)] = &[
     (
         "TalosStorage",
         "wide_target",
-        "`target: {}`, an empty field in the target of an existing or restored object, or an update that removes the target's list of machines",
+        "`target: {}` in an applied file, an empty field in the target of an existing or restored object, or an update that removes the target's list of machines",
         WIDE_TARGET,
     ),
     (
