@@ -6,9 +6,11 @@
 
 use super::ignored;
 use super::patch_text::allowed_by;
+use crate::HasConditions as _;
 use crate::common::version::Minor;
+use ichor_crds::conditions::{READY, machine as reason};
 use ichor_crds::text::quoted;
-use ichor_crds::{ALLOW_UNKNOWN, TalosClusterSpec, TalosConfigPatch};
+use ichor_crds::{ALLOW_UNKNOWN, TalosClusterSpec, TalosConfigPatch, TalosMachine};
 use ichor_machineconfig::{Allowed, Config, firewall, static_pod_files};
 use std::ops::RangeInclusive;
 
@@ -19,6 +21,16 @@ const FILES: &str = "machine.files";
 const FIREWALL: [&str; 2] = [
     "NetworkDefaultActionConfig.ingress",
     "NetworkRuleConfig.ingress",
+];
+
+/// The reasons of a machine that keeps its running configuration until a person acts.
+const EDIT_NOT_TAKEN: [&str; 6] = [
+    reason::AWAITING_ACCEPTANCE,
+    reason::CHANGE_UNDONE,
+    reason::DRY_RUN_FAILED,
+    reason::INSTALL_TIME_ONLY_CHANGE,
+    reason::NETWORK_TRY_FAILED,
+    reason::REBOOT_REQUIRED,
 ];
 
 /// A harmful value. There is no `Debug`, because the value may be secret.
@@ -119,6 +131,15 @@ impl Check {
         }
         harms
     }
+}
+
+/// Whether a machine has not taken the last edit of its objects. It may then still run a harmful value
+/// that this edit has corrected, so that a write which adds the value is a revert. Only the
+/// controller can tell, because it reads the machine's configuration.
+pub(crate) fn may_await_revert(machine: &TalosMachine) -> bool {
+    machine
+        .condition(READY)
+        .is_some_and(|ready| EDIT_NOT_TAKEN.contains(&ready.reason.as_str()))
 }
 
 impl Harm {

@@ -144,7 +144,9 @@ impl Fleet<'_> {
             refusal_weight
         };
         for (text, is_preexisting) in self.harms(machine, before, after) {
-            verdict.add_problem(concealed.message(&text), is_preexisting, true);
+            // A revert must get through. If it is none, the controller refuses the value.
+            let may_be_revert = self.machines.iter().copied().any(harmful::may_await_revert);
+            verdict.add_problem(concealed.message(&text), is_preexisting, !may_be_revert);
         }
         let old_findings: HashSet<_> = findings(before)
             .into_iter()

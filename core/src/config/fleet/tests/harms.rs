@@ -116,6 +116,28 @@ fn a_machine_with_a_harmful_value_gets_other_changes_and_their_reverts() {
 }
 
 #[test]
+fn the_revert_of_a_correction_that_a_machine_has_not_taken_gets_through() {
+    let corrected = worker("v1.13", &[&LUKS.replace("luks", "luks2")]);
+    for (reason, is_admitted) in [
+        ("InstallTimeOnlyChange", true),
+        ("NetworkTryFailed", true),
+        ("Converged", false),
+    ] {
+        let mut reverted = worker("v1.13", &[LUKS]);
+        let ready = json!({
+            "type": "Ready", "status": if is_admitted { "False" } else { "True" }, "reason": reason,
+            "message": "", "lastTransitionTime": "2026-03-01T12:00:00Z",
+        });
+        let status = reverted.machine.status.get_or_insert_default();
+        status.conditions = vec![serde_json::from_value(ready).expect("a condition")];
+        // The machine of `refusals` runs the correction, so the value is new to the controller.
+        let [admission, update] = refusals(&corrected, &reverted);
+        assert_eq!(admission.is_empty(), is_admitted, "{reason}: {admission}");
+        assert!(update.contains("would not be encrypted"), "{update}");
+    }
+}
+
+#[test]
 fn a_harmful_value_excuses_only_itself() {
     let servers = |list: &str| format!("machine: {{time: {{servers: [{list}]}}}}");
     let moved = "TimeSyncConfig, ntp: {servers: ['a:1']}".to_owned();
