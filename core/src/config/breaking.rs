@@ -1,4 +1,4 @@
-//! Warns about settings that stop working after an upgrade to a new minor release of Talos. The
+//! Finds settings that stop working after an upgrade to a new minor release of Talos. The
 //! source of the table is `hack/release.toml` in siderolabs/talos.
 
 use crate::MachineExt as _;
@@ -19,18 +19,48 @@ struct Row {
     /// Recognizes a value that solves the problem. If one of the `places` has such a value, there
     /// is no warning.
     unless: Option<fn(&str) -> bool>,
+    stops: Stops,
     /// What goes wrong. It completes the sentence "Talos v1.x …".
     effect: &'static str,
     remedy: &'static str,
 }
 
-const TABLE: [Row; 11] = [
+/// The machines that do not come back from an upgrade with a setting.
+#[derive(Clone, Copy)]
+enum Stops {
+    /// Only a feature stops working.
+    Nothing,
+    ControlPlane,
+    Machine,
+}
+
+/// A setting with which a machine would not come back from the upgrade to a release.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Obstacle {
+    /// The release of Talos.
+    pub release: Minor,
+    /// The effect and the remedy, without a value from the configuration.
+    pub text: String,
+}
+
+const TABLE: [Row; 12] = [
+    // Talos 1.10 to 1.13 write `machine.files` before `/etc/kubernetes` is writable.
+    Row {
+        release: Minor::new(1, 10),
+        places: &[("v1alpha1", "machine.files.path")],
+        matches: |path| path.starts_with("/etc/kubernetes/manifests/"),
+        unless: None,
+        stops: Stops::Machine,
+        effect: "does not boot with a file of machine.files in /etc/kubernetes/manifests",
+        remedy: "Declare the static Pod in machine.pods",
+    },
     // siderolabs/extensions#1220 was merged after v1.14.0-rc.1. Talos 1.13 has no EtcFileConfig.
     Row {
         release: Minor::new(1, 14),
         places: &[("ExtensionServiceConfig", "name")],
         matches: |name| name == "multipathd",
         unless: None,
+        stops: Stops::Nothing,
         effect: "probably does not use the ExtensionServiceConfig multipathd, so that service waits",
         remedy: "Once the machine runs this release, put its file into an EtcFileConfig with the name multipath.conf",
     },
@@ -40,6 +70,7 @@ const TABLE: [Row; 11] = [
         places: &[("NetworkRuleConfig", "portSelector.ports")],
         matches: |ports| has_port(ports, 2379),
         unless: Some(|ports| has_port(ports, 2383)),
+        stops: Stops::Nothing,
         effect: "moves etcd's metrics and HTTP API from port 2379 to 2383, which no NetworkRuleConfig covers",
         remedy: "Add 2383 to the rule for 2379. If you scrape 2379, change that port too",
     },
@@ -48,6 +79,7 @@ const TABLE: [Row; 11] = [
         places: &[("v1alpha1", "cluster.etcd.image")],
         matches: |image| image.contains(":v3.5.") || image.contains(":3.5."),
         unless: None,
+        stops: Stops::ControlPlane,
         effect: "cannot start etcd 3.5",
         remedy: "Set cluster.etcd.image to etcd 3.6 first",
     },
@@ -67,6 +99,7 @@ const TABLE: [Row; 11] = [
             )
         },
         unless: None,
+        stops: Stops::ControlPlane,
         effect: "cannot start etcd with cipher-suites, feature-gates, listen-client-http-urls, tls-min-version or watch-progress-notify-interval",
         remedy: "Remove them from cluster.etcd.extraArgs",
     },
@@ -75,6 +108,7 @@ const TABLE: [Row; 11] = [
         places: &[("v1alpha1", "cluster.etcd.extraArgs")],
         matches: |argument| argument.starts_with("experimental-"),
         unless: None,
+        stops: Stops::ControlPlane,
         effect: "has etcd 3.7 by default, which does not start with the arguments experimental-*",
         remedy: "Remove them from cluster.etcd.extraArgs, or use their stable names",
     },
@@ -84,6 +118,7 @@ const TABLE: [Row; 11] = [
         places: &[("v1alpha1", "cluster.apiServer.extraArgs")],
         matches: |argument| argument == "tls-min-version",
         unless: None,
+        stops: Stops::ControlPlane,
         effect: "requires TLS 1.3, and does not start the API server with the argument tls-min-version",
         remedy: "Remove it from cluster.apiServer.extraArgs",
     },
@@ -96,6 +131,7 @@ const TABLE: [Row; 11] = [
         ],
         matches: |mode| mode == "ipvs",
         unless: None,
+        stops: Stops::Nothing,
         effect: "no longer loads the modules for kube-proxy's mode ipvs",
         remedy: "Use the mode nftables, or load ip_vs, ip_vs_rr and xt_ipvs on all machines",
     },
@@ -104,6 +140,7 @@ const TABLE: [Row; 11] = [
         places: &[("ExtensionServiceConfig", "name")],
         matches: |name| name == "multipathd",
         unless: None,
+        stops: Stops::Nothing,
         effect: "does not use the ExtensionServiceConfig multipathd, so that service waits",
         remedy: "Put its file into an EtcFileConfig with the name multipath.conf",
     },
@@ -118,6 +155,7 @@ const TABLE: [Row; 11] = [
                     .any(|part| matches!(part, "" | "." | ".."))
         },
         unless: None,
+        stops: Stops::Machine,
         effect: "rejects a mountPath of an ExtensionServiceConfig, so the machine may not boot",
         remedy: "Write an absolute path without //, /./, /../ or a slash at its end",
     },
@@ -129,6 +167,7 @@ const TABLE: [Row; 11] = [
         ],
         matches: |argument| argument.starts_with("authentication-token-webhook-"),
         unless: None,
+        stops: Stops::Nothing,
         effect: "rejects the arguments authentication-token-webhook-* in a KubeAPIServerConfig",
         remedy: "Replace them with a KubeAuthenticationWebhookConfig",
     },
@@ -143,6 +182,7 @@ const TABLE: [Row; 11] = [
                 .any(|line| line.trim_start().starts_with("[metrics]"))
         },
         unless: None,
+        stops: Stops::Nothing,
         effect: "ignores the section [metrics] for containerd",
         remedy: r#"Rename it to [plugins."io.containerd.server.v1.metrics"]"#,
     },
@@ -167,20 +207,47 @@ pub fn release_notes(release: Minor) -> String {
 /// Returns a warning for each setting in a configuration that a release breaks. The warnings quote
 /// no value from the configuration.
 pub fn warnings(release: Minor, config: &Config) -> Vec<String> {
-    let finds = |row: &Row, matches: fn(&str) -> bool| {
-        row.places.iter().any(|(kind, path)| {
-            config.documents().iter().any(|document| {
-                document.kind() == *kind && has_match(document.value(), path, matches)
-            })
-        })
+    TABLE
+        .iter()
+        .filter(|row| row.release == release && row.applies_to(config))
+        .map(Row::text)
+        .collect()
+}
+
+/// Returns the settings of a machine's configuration with which it would not come back from an
+/// upgrade, for all releases.
+pub fn obstacles(config: &Config, is_control_plane: bool) -> Vec<Obstacle> {
+    let stops_machine = |row: &&Row| match row.stops {
+        Stops::Nothing => false,
+        Stops::ControlPlane => is_control_plane,
+        Stops::Machine => true,
     };
     TABLE
         .iter()
-        .filter(|row| row.release == release)
-        .filter(|row| finds(row, row.matches))
-        .filter(|row| row.unless.is_none_or(|solves| !finds(row, solves)))
-        .map(|row| format!("Talos {release} {}. {}", row.effect, row.remedy))
+        .filter(stops_machine)
+        .filter(|row| row.applies_to(config))
+        .map(|row| Obstacle {
+            release: row.release,
+            text: row.text(),
+        })
         .collect()
+}
+
+impl Row {
+    fn applies_to(&self, config: &Config) -> bool {
+        let finds = |matches: fn(&str) -> bool| {
+            self.places.iter().any(|(kind, path)| {
+                config.documents().iter().any(|document| {
+                    document.kind() == *kind && has_match(document.value(), path, matches)
+                })
+            })
+        };
+        finds(self.matches) && !self.unless.is_some_and(finds)
+    }
+
+    fn text(&self) -> String {
+        format!("Talos {} {}. {}", self.release, self.effect, self.remedy)
+    }
 }
 
 /// Whether any string, number or map key at the dotted `path` below `value` passes `matches`.
@@ -217,6 +284,22 @@ mod tests {
                     assert_eq!(warnings(row.release, &config), [""; 0], "{contract}");
                 }
             }
+        }
+    }
+
+    #[test]
+    fn only_a_setting_that_stops_the_machine_is_an_obstacle() {
+        let etcd = "cluster: {etcd: {extraArgs: {cipher-suites: a}}}";
+        let pod = "machine: {files: [{op: create, path: /etc/kubernetes/manifests/a.yaml}]}";
+        for (text, is_control_plane, want) in [
+            (etcd, true, Some(Minor::new(1, 14))),
+            (etcd, false, None),
+            (pod, false, Some(Minor::new(1, 10))),
+            ("cluster: {proxy: {mode: ipvs}}", true, None),
+        ] {
+            let config = Config::parse(&format!("{{version: v1alpha1, {text}}}")).expect(text);
+            let found = obstacles(&config, is_control_plane);
+            assert_eq!(found.first().map(|it| it.release), want, "{text}");
         }
     }
 

@@ -7,6 +7,7 @@
 
 use super::time_sync::TimeServers;
 use crate::common::text::{listed, namespace_flag};
+use crate::config::breaking::Obstacle;
 use ichor_crds::TalosMachine;
 use ichor_machineconfig::{Concealed, Config, Difference};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
@@ -136,6 +137,8 @@ pub struct NextBoot {
     pub subnets: Subnets,
     /// Whether the next boot would get the time.
     pub time_servers: TimeServers,
+    /// The settings of the next boot with which a newer Talos would not work.
+    pub obstacles: Vec<Obstacle>,
 }
 
 /// Whether the lists of subnets in a configuration select an address of the machine.

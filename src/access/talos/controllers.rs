@@ -5,7 +5,9 @@ use super::failure::ReadError;
 use super::machines::{Machine, Machines};
 use super::time_servers::{TIME_CHECK_TIMEOUT, TIME_QUERIES, stay_silent};
 use crate::access::clusters::Managed;
+use ichor_core::MachineExt as _;
 use ichor_core::common::text::field;
+use ichor_core::config::breaking;
 use ichor_core::config::links::{Address, Link, Network};
 use ichor_core::config::risks::subnet_lists_of_boot;
 use ichor_core::config::subnets::SubnetList;
@@ -151,6 +153,8 @@ async fn check_settings(
             let lists =
                 subnet_lists_of_boot(machine, &LastChange::of(machine), running, next.as_ref());
             boot.subnets = check_subnets(connection, &lists).await;
+            let booted = next.as_ref().unwrap_or(running);
+            boot.obstacles = breaking::obstacles(booted, machine.is_control_plane());
         }
         match failed_controllers(connection).await {
             Ok(failed) => boot.failed = failed,

@@ -103,6 +103,26 @@ pub(super) fn time_servers(facts: &Facts<'_>, readings: &Readings) -> Vec<Findin
     findings
 }
 
+/// Holds the upgrade of a machine whose own configuration has a setting with which the new release
+/// of Talos does not boot, or starts no etcd or API server.
+pub(super) fn new_release(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for (machine, release) in facts.new_releases() {
+        // `failing_controllers` reports a machine that was not read.
+        let Ok(boot) = next_boot(&readings.next_boots, machine) else {
+            continue;
+        };
+        for obstacle in &boot.obstacles {
+            if obstacle.release == release {
+                let text = format!("{} may not come back: {}", machine.label(), obstacle.text);
+                let hold = Hold::UntilAccepted(vec![boot_consent(machine)]);
+                findings.push(Finding::warning(text).holding(hold));
+            }
+        }
+    }
+    findings
+}
+
 /// Warns if a restore boots control planes whose time servers do not respond. A restore is never
 /// held for that, because its cluster may be down until it runs.
 pub(super) fn time_servers_of_restore(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding> {

@@ -42,7 +42,7 @@ type Check = fn(&Facts<'_>, &Readings) -> Vec<Finding>;
 
 /// The checks, in the order in which a plan shows their findings. Data loss comes last, so that it
 /// appears right above the prompt for confirmation.
-const CHECKS: [Check; 32] = [
+const CHECKS: [Check; 33] = [
     request::downgrade,
     kubernetes::removed_apis,
     kubernetes::components,
@@ -63,6 +63,7 @@ const CHECKS: [Check; 32] = [
     images::lost_parts,
     boot::failing_controllers,
     boot::time_servers,
+    boot::new_release,
     boot::time_servers_of_restore,
     staged::failed_changes,
     staged::tested_changes,

@@ -43,8 +43,8 @@ pub(super) fn downgrade(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
         .collect()
 }
 
-/// Warns about settings that the new release of Talos breaks. This holds nothing, because a release
-/// may differ from its release notes.
+/// Warns about settings that the new release of Talos breaks. Only those that stop a machine hold
+/// its upgrade, which `boot::new_release` finds in the machine's own configuration.
 pub(super) fn breaking_changes(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding> {
     if !facts
         .new_releases()

@@ -740,6 +740,29 @@ fn dead_time_servers_hold_each_reboot_but_no_shutdown_or_wipe() {
 }
 
 #[test]
+fn a_setting_that_stops_the_new_release_holds_only_the_upgrade_to_that_release() {
+    let to = |version: &str| json!({"kind": "talosUpgrade", "talosUpgrade": {"version": version}});
+    let config = "{version: v1alpha1, cluster: {etcd: {extraArgs: {cipher-suites: a}}}}";
+    let config = ichor_machineconfig::Config::parse(config).expect("a configuration");
+    for (request, want) in [
+        (to("v1.14.3"), true),
+        (to("v1.13.9"), false),
+        (on_a("reboot"), false),
+    ] {
+        let mut case = Case::new(request.clone());
+        case.status().talos_version = Some("v1.13.5".to_owned());
+        let boot = NextBoot {
+            obstacles: crate::config::breaking::obstacles(&config, true),
+            ..NextBoot::default()
+        };
+        case.readings.next_boots = Ok([("a".to_owned(), Ok(boot))].into());
+        let entry = Acceptance::new(Acceptance::FAILING_CONTROLLER, "a");
+        let is_held = consent(&case.in_the_plan()).accept.contains(&entry);
+        assert_eq!(is_held, want, "{request}");
+    }
+}
+
+#[test]
 fn dead_time_servers_are_a_warning_in_the_plan_of_a_restore() {
     let block = json!({"backupRef": {"name": "nightly"}, "snapshot": "s1", "confirm": "prod"});
     let mut case = Case::new(json!({"kind": "etcdRestore", "etcdRestore": block}));
