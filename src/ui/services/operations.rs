@@ -82,13 +82,16 @@ impl api::OperationService for Ui {
         object::create(client, &plan.operation, true)
             .await
             .map_err(failed)?;
+        let confirmation = request.confirmation.as_option();
+        let skips_review = confirmation.is_some_and(|it| it.digest.is_empty());
         let dialog = Box::pin(plan_dialog(
             client,
             &mut plan,
+            skips_review,
             self.may_dial_local_addresses(),
         ))
         .await?;
-        let outcome = dialog.check_confirmation(&user, request.confirmation.as_option())?;
+        let outcome = dialog.check_confirmation(&user, confirmation)?;
         if !outcome.is_confirmed() {
             return Response::ok(api::CreateOperationResponse {
                 review: outcome.into_review().into(),
@@ -333,6 +336,7 @@ async fn cluster_plan(
 async fn plan_dialog(
     client: &Client,
     plan: &mut Plan,
+    skips_review: bool,
     allow_local_addresses: bool,
 ) -> Result<Dialog, ConnectError> {
     let preview = match Request::of(&plan.operation.spec) {
@@ -342,8 +346,11 @@ async fn plan_dialog(
             .map_err(failed)?,
     };
     // Write the findings of the preflight checks into the spec before the digest is taken. The user
-    // then confirms only the findings that the review has shown.
-    preview.confirm_in(&mut plan.operation.spec);
+    // then confirms only the findings that the review has shown. A caller that skips the review has
+    // seen none, so the controller holds its operation. A restore is confirmed by typed answers.
+    if !skips_review || Request::of(&plan.operation.spec).restore().is_some() {
+        preview.confirm_in(&mut plan.operation.spec);
+    }
     let spec = &plan.operation.spec;
     let batch = |machines: &[String], steps: Vec<&str>| api::Batch {
         machines: machines.iter().map(|name| visible(name)).collect(),
