@@ -198,6 +198,20 @@ test("curl and a gRPC client call the API, with the names and codes of record 00
   expect(reboot(confirmation)).toEqual({ name });
   expect(kubectl("delete talosoperations --all -o name").trim()).toBe(`talosoperation.ichor.maesh.dev/${name}`);
 
+  // A call without a digest has seen no finding, so it confirms none.
+  const onWorker = { key: "kubernetes.io/hostname", operator: "In", values: ["prod-worker-1"] };
+  const nodeAffinity = { required: { nodeSelectorTerms: [{ matchExpressions: [onWorker] }] } };
+  const volume = { capacity: { storage: "1Gi" }, accessModes: ["ReadWriteOnce"], local: { path: "/var/unseen" }, nodeAffinity };
+  create("PersistentVolume", "unseen", { spec: { ...volume, claimRef: { namespace: "ichor-system", name: "unseen" } } }, "v1");
+  kubectl("patch persistentvolume unseen --subresource=status --type=merge -p", { status: { phase: "Bound" } });
+  const unseen = remove({ answers: ["prod-worker-1"] }).name;
+  expect(kubectl(`get talosoperation ${unseen} -o jsonpath={.spec.confirmDataLoss}`)).toBe("");
+  await expect.poll(() => kubectl(`get talosoperation ${unseen} -o jsonpath={.status}`)).toMatch(/ichor-system\/unseen/);
+  expect(kubectl(`get talosoperation ${unseen} -o jsonpath={.status}`)).toContain("DataLossUnconfirmed");
+  kubectl(`delete talosoperation ${unseen}`);
+  kubectl("patch persistentvolume unseen --type=merge -p", { metadata: { finalizers: null } });
+  kubectl("delete persistentvolume unseen");
+
   create("Secret", "hidden", { stringData: { patch: "machine: {sysctls: {a.b: hunter2}}" } }, "v1");
   create("TalosConfigPatch", "hidden", { spec: { clusterRef: { name: "prod" }, secretRef: { name: "hidden", key: "patch" } } });
   const save = (fields) =>
