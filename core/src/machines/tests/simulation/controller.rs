@@ -61,7 +61,7 @@ impl<'a, 'w> Controller<'a, 'w> {
         .await;
         let mut world = self.world();
         world.serving = name;
-        world.trace(name, self.index);
+        world.trace_call(name, self.index);
         world
     }
 
@@ -333,7 +333,7 @@ impl Reader for Controller<'_, '_> {
         change: &Content,
     ) -> Option<Vec<String>> {
         let mut world = self.world();
-        world.trace("patches_of_last_change", self.index);
+        world.trace_call("patches_of_last_change", self.index);
         let role = world.machines[self.index].role;
         Some(world.wanted(self.index).of_change(role, change))
     }
@@ -417,7 +417,7 @@ impl Writer for Controller<'_, '_> {
 
     async fn send(&self, plan: &ApplyPlan<Self::Running>) -> Response {
         let mut world = self.request("send").await;
-        world.trace(
+        world.trace_call(
             "configuration",
             (plan.configuration.hash(), plan.staged, plan.timeout),
         );
@@ -429,7 +429,7 @@ impl Writer for Controller<'_, '_> {
 
     async fn confirm(&self, connection: &Self::Running, hash: &str) -> Answer {
         let mut world = self.request("confirm").await;
-        world.trace("configuration", hash);
+        world.trace_call("configuration", hash);
         world.confirm(self.index, *connection, hash)
     }
 

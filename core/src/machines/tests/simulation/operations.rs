@@ -327,7 +327,7 @@ impl World {
                 Order::Install { fresh, .. } => (fresh, Way::BootByUpgrade),
                 other => panic!("{other:?}"),
             };
-            self.trace(&format!("{way:?}"), index);
+            self.trace_call(&format!("{way:?}"), index);
             self.check_spread(index, self.machines[index].saved, way);
             self.check_reboot_beside_change(index);
             self.machines[index].is_upgraded |= way == Way::BootByUpgrade;

@@ -1,4 +1,5 @@
-//! Sums up everything that Ichor does in one run of the simulation. A refactoring must leave the digest of each seed as it is.
+//! Sums up everything that Ichor does in one run of the simulation. A refactoring must leave both digests of each seed as they are.
+//! A change of the stored form must leave the first one.
 
 use super::world::World;
 use crate::Next;
@@ -7,15 +8,23 @@ use ichor_crds::TalosMachineStatus;
 use serde::Serialize;
 use sha2::{Digest as _, Sha256};
 
-/// The hash of all calls, status writes and Events so far.
-pub struct Trace(Option<Sha256>);
+/// The hashes of what Ichor has done so far.
+pub struct Trace(Option<Hashes>);
+
+#[derive(Default)]
+struct Hashes {
+    /// The calls to Talos and Kubernetes, with their times.
+    calls: Sha256,
+    /// The calls, and also the statuses and Events.
+    everything: Sha256,
+}
 
 impl Trace {
     /// Hashes nothing, which saves the time to serialise each status.
     pub const OFF: Self = Self(None);
 
     pub fn new() -> Self {
-        Self(Some(Sha256::new()))
+        Self(Some(Hashes::default()))
     }
 
     /// Returns a trace that is off unless `ICHOR_DIGESTS` asks for the digests.
@@ -24,18 +33,31 @@ impl Trace {
     }
 
     pub fn digest(self) -> String {
-        let bytes = self.0.unwrap_or_default().finalize();
-        bytes
-            .iter()
-            .fold(String::new(), |text, byte| format!("{text}{byte:02x}"))
+        let Hashes { calls, everything } = self.0.unwrap_or_default();
+        let digests = [calls, everything].map(|hash| {
+            hash.finalize()
+                .iter()
+                .fold(String::new(), |text, byte| format!("{text}{byte:02x}"))
+        });
+        digests.join(" ")
     }
 }
 
 impl World {
-    /// Adds an action to the digest. The value is serialised, so that a renamed internal type changes nothing.
+    /// Adds a call to both digests. The value is serialised, so that a renamed internal type changes nothing.
+    pub fn trace_call(&mut self, action: &str, value: impl Serialize) {
+        if let Some(hashes) = &mut self.trace.0 {
+            let call = serde_json::to_vec(&(self.elapsed, action, value)).expect("JSON");
+            hashes.calls.update(&call);
+            hashes.everything.update(&call);
+        }
+    }
+
+    /// Adds something that Ichor stores or reports to the second digest.
     pub fn trace(&mut self, action: &str, value: impl Serialize) {
-        if let Some(hash) = &mut self.trace.0 {
-            hash.update(serde_json::to_vec(&(self.elapsed, action, value)).expect("JSON"));
+        if let Some(hashes) = &mut self.trace.0 {
+            let stored = serde_json::to_vec(&(self.elapsed, action, value)).expect("JSON");
+            hashes.everything.update(stored);
         }
     }
 
