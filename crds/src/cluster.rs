@@ -20,6 +20,8 @@ use serde::{Deserialize, Serialize};
     shortname = "tc",
     category = "ichor",
     derive = "PartialEq",
+    // The generated type takes attributes of serde only inside `cfg_attr` [migrate-on-read].
+    attr = r#"cfg_attr(all(), serde(from = "crate::earlier::Stored<TalosClusterSpec, TalosClusterStatus>"), schemars(!from))"#,
     doc = "A Talos cluster that Ichor manages, with its endpoint, versions and secrets.",
     validation = Rule::new("size(self.metadata.name) <= 63").message("the name of a cluster is required, and may have at most 63 characters, because Leases and labels contain it"),
     validation = Rule::new(format!("!has(self.status) || !has(self.status.talosVersions) || size(self.status.talosVersions) == 0 || ({})", crate::rules::same_of_spec("network")))
@@ -332,6 +334,13 @@ pub enum AccessMode {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TalosClusterStatus {
+    /// Format of this status, which is 1. Ichor migrates a status without this field when it reads it.
+    #[serde(
+        default = "crate::StatusFormat::unmarked",
+        skip_serializing_if = "crate::StatusFormat::is_unmarked"
+    )]
+    #[schemars(with = "Option<i32>")]
+    pub format: crate::StatusFormat,
     /// Generation of the spec that was last processed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,

@@ -16,6 +16,7 @@ mod cidr;
 mod cluster;
 mod cni;
 pub mod conditions;
+mod earlier;
 mod etcd;
 mod hardware;
 mod identity;
@@ -34,6 +35,7 @@ mod rollout;
 mod rotation;
 mod rules;
 mod selectable;
+mod status_format;
 mod storage;
 mod subnets;
 mod target;
@@ -86,6 +88,7 @@ pub use reclaim::{
 pub use rollout::{HealthCheck, MaintenanceWindow};
 pub use rotation::{ClusterCa, RotatedCa, RotatedCas, RotationPass};
 pub use selectable::Selectable;
+pub use status_format::StatusFormat;
 pub use storage::{
     MachineVolume, MachineVolumes, TalosStorage, TalosStorageSpec, TalosStorageStatus, UserVolume,
     VolumeDiskSelector, VolumeEncryption, VolumeFilesystem, VolumeKey, VolumePhase,

@@ -32,6 +32,8 @@ use std::collections::BTreeMap;
     selectable = ".status.nodeName",
     category = "ichor",
     derive = "PartialEq",
+    // The generated type takes attributes of serde only inside `cfg_attr` [migrate-on-read].
+    attr = r#"cfg_attr(all(), serde(from = "crate::earlier::Stored<TalosMachineSpec, TalosMachineStatus>"), schemars(!from))"#,
     doc = "A machine, named by its lower-case SMBIOS UUID. It is configured after a person approves it.",
     printcolumn(name = "Hostname", type_ = "string", json_path = ".spec.hostname"),
     printcolumn(name = "Cluster", type_ = "string", json_path = ".spec.clusterRef.name", priority = 1),

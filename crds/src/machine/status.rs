@@ -11,6 +11,13 @@ use serde::{Deserialize, Serialize};
 // Only the controller writes it. Otherwise, the API server would record an owner for each field of each disk.
 #[schemars(extend("x-kubernetes-map-type" = "atomic"))]
 pub struct TalosMachineStatus {
+    /// Format of this status, which is 1. Ichor migrates a status without this field when it reads it.
+    #[serde(
+        default = "crate::StatusFormat::unmarked",
+        skip_serializing_if = "crate::StatusFormat::is_unmarked"
+    )]
+    #[schemars(with = "Option<i32>")]
+    pub format: crate::StatusFormat,
     /// Generation of the spec that was last processed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,

@@ -28,6 +28,8 @@ use serde::{Deserialize, Serialize};
     selectable = ".spec.clusterRef.name",
     category = "ichor",
     derive = "PartialEq",
+    // The generated type takes attributes of serde only inside `cfg_attr` [migrate-on-read].
+    attr = r#"cfg_attr(all(), serde(from = "crate::earlier::Stored<TalosOperationSpec, TalosOperationStatus>"), schemars(!from))"#,
     validation = Rule::new("size(self.metadata.name) <= 63").message("the name of an operation is required, and may have at most 63 characters, because Jobs and labels contain it"),
     validation = Rule::new("self.spec.kind != 'etcdRestore' || !has(self.status) || !(has(self.status.startedAt) || self.status.phase == 'InProgress') || !has(self.spec.paused) || !self.spec.paused || (has(oldSelf.spec.paused) && oldSelf.spec.paused)")
         .message("an etcd restore cannot be paused after it has started")

@@ -26,6 +26,13 @@ pub enum OperationPhase {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TalosOperationStatus {
+    /// Format of this status, which is 1. Ichor migrates a status without this field when it reads it.
+    #[serde(
+        default = "crate::StatusFormat::unmarked",
+        skip_serializing_if = "crate::StatusFormat::is_unmarked"
+    )]
+    #[schemars(with = "Option<i32>")]
+    pub format: crate::StatusFormat,
     /// Generation of the spec that was last processed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,

@@ -1,0 +1,5 @@
+//! Interprets what earlier releases have stored, where the object alone is not enough
+//! [migrate-on-read].
+//!
+//! Each function here needs a render, a Lease or a reading of a machine. The module `earlier` of
+//! `ichor-crds` migrates everything else.
