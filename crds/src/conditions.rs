@@ -53,11 +53,6 @@ pub const MAINS_POWER: &str = "MainsPower";
 pub const UPS_WARNING: &str = "UPSWarning";
 /// A change of a TalosMachine needs a reboot. The message names its patch. Only present while it is true.
 pub const NEEDS_REBOOT: &str = "NeedsReboot";
-/// The effect of the pending change of a TalosMachine follows from that machine's version, disks or lists. Only present while it is true.
-pub const CHANGE_ASSESSED: &str = "ChangeAssessed";
-/// Whether the staged or tried change of a TalosMachine may be from a release before 0.10.0. Only
-/// present while it is false.
-pub const CHANGE_INHERITED: &str = "ChangeInherited";
 /// The leader runs on a TalosMachine, and cannot reach it. Only present while it is true.
 pub const LOCKED_OUT: &str = "LockedOut";
 /// The Bootstrap of a TalosCluster was recorded, but etcd did not start. Only present while it is true.
@@ -69,8 +64,8 @@ pub const FAILED_PATCHES: &str = "FailedPatches";
 /// The message lists the controllers of Talos that have failed with the last change of a TalosMachine, and `nameServers` if those have stopped
 /// responding with it, separated by commas. Only present until the machine is healthy again.
 pub const FAILED_CHECKS: &str = "FailedChecks";
-/// No name server of a TalosMachine responded even before its last change of them. Only present until that change is proven.
-pub const HAD_NO_NAME_SERVER: &str = "HadNoNameServer";
+/// The entry of `FailedChecks` for the name servers.
+pub const NAME_SERVERS_CHECK: &str = "nameServers";
 /// A controller of Talos fails on a TalosMachine without failing a change, or their log cannot be read. Only present while it is true.
 pub const CONTROLLER_WARNING: &str = "ControllerWarning";
 /// The configuration of a TalosMachine has an address on a link that the machine lacks. Only present while it is true.

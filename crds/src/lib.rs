@@ -60,13 +60,16 @@ pub use cluster::{
 pub use cni::{
     CiliumSettings, CniHandover, CniHandoverPhase, CniHandoverStatus, CniProvider, CniSettings,
 };
+pub use earlier::{Inherited, InheritedEffects};
 pub use etcd::{DefragmentPolicy, EtcdAlarm, EtcdDatabase};
 pub use hardware::{BootImage, Hardware, HardwareDisk, HardwareLink};
 pub use identity::{IdentityMatch, MachineIdentity};
 pub use machine::{
-    Approval, ImageRecord, Install, InstallationRecord, MachineAddressing, MachineNetwork,
-    MachineRole, RebootRecord, Route, SettingsRecord, Taint, TalosMachine, TalosMachineSpec,
-    TalosMachineStatus, TimeServersRecord, TrialRecord, TryRecord, UnprovenChange,
+    Approval, ControllerFault, ControllerWarning, EXPLANATION_MAX, EncryptionRecord, FailedChange,
+    HealthState, ImageRecord, Install, InstallationRecord, MachineAddressing, MachineHealth,
+    MachineNetwork, MachineRole, RebootRecord, Route, ServersRecord, SettingsRecord, Taint,
+    TalosMachine, TalosMachineSpec, TalosMachineStatus, TrialRecord, TryRecord, UnprovenChange,
+    Verdict,
 };
 pub use meta::{LocalReference, condition};
 pub use node_labels::{NODE_ROLE, is_worker_role, kubelet_may_set};

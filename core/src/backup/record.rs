@@ -1,7 +1,7 @@
 //! Defines the record of a snapshot: a JSON file that is stored next to the snapshot, and names the
 //! snapshot's cluster and encryption keys.
 
-use crate::config::encryption::{KEYS, RESOURCES, covers, reported_items};
+use crate::config::encryption::{covers, reported};
 use ichor_crds::{Snapshot, TalosMachine};
 use ichor_machineconfig::{Config, Encryption, Issuers};
 use serde::{Deserialize, Serialize};
@@ -70,15 +70,12 @@ impl RecordedKeys {
         &self,
         control_planes: impl Iterator<Item = &'a TalosMachine>,
     ) -> bool {
-        let reported: Vec<_> = control_planes
-            .flat_map(|machine| &machine.status)
-            .flat_map(|status| status.cluster_settings.clone())
-            .collect();
-        let [keys, resources] = [KEYS, RESOURCES].map(|setting| {
-            reported_items(&reported, setting)
-                .map(str::to_owned)
-                .collect::<Vec<_>>()
-        });
+        let mut keys = Vec::new();
+        let mut resources = Vec::new();
+        for record in control_planes.filter_map(reported) {
+            keys.extend_from_slice(&record.keys);
+            resources.extend_from_slice(&record.resources);
+        }
         !keys.is_empty() && !self.are_in(&keys, &resources)
     }
 

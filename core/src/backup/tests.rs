@@ -642,10 +642,10 @@ fn a_snapshot_needs_each_of_its_keys_under_the_same_name() {
         serde_json::json!({"metadata": {}, "spec": {"approval": "Approved", "identity": {"uuid": ""}}}),
     )
     .expect("a machine");
-    running.status.get_or_insert_default().cluster_settings = vec![
-        ichor_crds::Acceptance::new("encryptionKeys", "a b"),
-        ichor_crds::Acceptance::new("encryptedResources", "secrets *.apps"),
-    ];
+    running.status = serde_json::from_value(
+        serde_json::json!({"encryption": {"keys": ["a", "b"], "resources": ["secrets", "*.apps"]}}),
+    )
+    .expect("a status");
     for (keys, resource, want) in [
         (&["b"][..], "secrets", Ok(())),
         (&["b", "a"], "deployments.apps", Ok(())),

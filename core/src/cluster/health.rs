@@ -5,13 +5,13 @@ use super::versions::{ReportedVersions, VERSIONS_MAX, versions};
 use crate::common::text::listed;
 use crate::talos::membership::health;
 use ichor_crds::conditions::{HEALTHY, health as reason};
-use ichor_crds::{TalosCluster, TalosClusterStatus, TalosMachine, condition};
+use ichor_crds::{MachineHealth, TalosCluster, TalosClusterStatus, TalosMachine, condition};
 use k8s_openapi::jiff::Timestamp;
 use std::collections::BTreeSet;
 
 /// Returns whether an approved machine is healthy; `None` if that is not known.
 fn is_healthy(machine: &TalosMachine) -> Option<bool> {
-    health(machine).map(|condition| condition.status == "True")
+    health(machine).map(MachineHealth::is_healthy)
 }
 
 /// Whether a change of a machine changes the health of its cluster.
@@ -111,17 +111,15 @@ mod tests {
             let status = member.status.get_or_insert_default();
             status.node_name = Some("cp-1".to_owned());
             status.talos_version = Some((*version).to_owned());
-            if let Some(is_healthy) = *is_healthy {
-                condition(
-                    &mut status.conditions,
-                    HEALTHY,
-                    is_healthy,
-                    "x",
-                    "",
-                    None,
-                    at(0),
-                );
-            }
+            status.health = is_healthy.map(|is_healthy| MachineHealth {
+                state: if is_healthy {
+                    ichor_crds::HealthState::Healthy
+                } else {
+                    ichor_crds::HealthState::Unhealthy
+                },
+                since: k8s_openapi::apimachinery::pkg::apis::meta::v1::Time(at(0)),
+                problem: None,
+            });
             member
         };
         let well = (Some(true), "v1");

@@ -12,20 +12,6 @@ pub(crate) fn is_refusal_of_policy(message: &str) -> bool {
         )
 }
 
-/// Whether a `Ready` message from release 0.4.0 says that the installer failed.
-pub(crate) fn is_failed_installer(message: &str) -> bool {
-    message.contains("The disk may not boot")
-}
-
-/// The `ChangeFailed` message with which releases up to 0.5.0 marked a failed change as corrected.
-pub(crate) const PARTIAL_CORRECTION: &str = "the objects no longer have the change that has failed";
-
-/// Whether a release up to 0.5.0 marked a failed change as corrected. The correction may be
-/// partial, because those releases accepted an edit of any one part of the change.
-pub(crate) fn is_partial_correction(message: &str) -> bool {
-    message == PARTIAL_CORRECTION
-}
-
 /// Translates a warning that a release up to 0.5.0 stored for a reclaim's inspection into the
 /// current wording.
 pub(crate) fn inspection_warning(warning: &str) -> String {

@@ -3,17 +3,15 @@
 //!
 //! The table of effects (`machineconfig/src/effects.rs`) gives the worst case for each setting. A
 //! machine may need less, depending on its Talos version, its disks and the order of its lists.
-//!
-//! An upgrade of Ichor must not send a change that an earlier release has held or staged. Such a
-//! change keeps the effects that the earlier release gave it, until a person edits it.
 
 use super::lookup::{MAIN, find};
+use crate::MachineExt as _;
 use crate::common::text::hash;
 use crate::common::version::Minor;
+use crate::earlier::effects::{
+    keeps_reboot_for_features, keeps_wipe_for_ephemeral, keeps_worst_case,
+};
 use crate::last_change::LastChange;
-use crate::{HasConditions as _, MachineExt as _};
-use ichor_crds::conditions::machine::{INSTALL_TIME_ONLY_CHANGE, REBOOT_REQUIRED};
-use ichor_crds::conditions::{CHANGE_ASSESSED, READY};
 use ichor_crds::{Install, TalosMachine};
 use ichor_machineconfig::{
     Concealed, Config, DIFFERENCES_MAX, Detail, Difference, Effect, Inventory, disk_expression,
@@ -21,39 +19,12 @@ use ichor_machineconfig::{
 };
 use serde_json::{Value, json};
 
-/// What has decided the effects of a change.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Basis {
-    /// The table of effects decided, because nothing about the machine changes the result.
-    Table,
-    /// Facts about the machine decided. The condition `ChangeAssessed` records this, so that the
-    /// next reconcile does not take the change for [`Self::Inherited`].
-    Machine,
-    /// Like [`Self::Machine`], for a change of `machine.features` that Talos 1.14 applies at once.
-    /// The condition gets a different reason, because releases of Ichor up to 0.7.0 always rebooted
-    /// for such a change.
-    MachineWithFeatures,
-    /// The table of effects decided, because an earlier release of Ichor may have held or staged
-    /// exactly this configuration. Upgrading Ichor must not send it to the machine.
-    Inherited,
-}
-
-impl Basis {
-    /// Returns the reason of the condition `ChangeAssessed`, if there is one.
-    pub(crate) fn reason(self) -> Option<&'static str> {
-        match self {
-            Self::Machine => Some("ByMachine"),
-            Self::MachineWithFeatures => Some("ByMachineWithFeatures"),
-            Self::Table | Self::Inherited => None,
-        }
-    }
-}
-
 /// A new configuration for a machine, compared with the configuration that the machine runs.
 pub(super) struct Assessment {
     pub config: Config,
     pub differences: Vec<Difference>,
-    pub basis: Basis,
+    /// Whether the change keeps the effects of the table because of `status.inherited`.
+    pub has_inherited_effects: bool,
     /// The new installation disk, if the effects assume that Talos already runs from that disk.
     pub assumed_disk: Option<Install>,
 }
@@ -71,7 +42,7 @@ impl Assessment {
         let mut by_table = Self {
             differences: concealed.diff(current, &declared),
             config: declared,
-            basis: Basis::Table,
+            has_inherited_effects: false,
             assumed_disk: None,
         };
         if effect(&by_table.differences) == Effect::Immediate {
@@ -80,33 +51,26 @@ impl Assessment {
         let config = by_table.config.clone().in_order_of(current);
         let mut details = concealed.details(current, &config);
         let assumed_disk = lower_effects(&mut details, machine, last, current, &config);
-        let basis = if details.iter().any(is_live_feature) {
-            Basis::MachineWithFeatures
-        } else {
-            Basis::Machine
-        };
-        let depends_on_version = details.iter().any(|detail| detail.is_live_since_1_14);
         let differences: Vec<_> = details
             .into_iter()
             .map(|detail| detail.difference)
             .collect();
-        if differences == by_table.differences && config == by_table.config && !depends_on_version {
+        if differences == by_table.differences && config == by_table.config {
             return by_table;
         }
-        // Ichor 0.6.0 held the removal of EPHEMERAL's size limit for a wipe.
-        let was_held = was_assessed_by_0_6_0(machine, &by_table.config)
+        let was_held = keeps_wipe_for_ephemeral(machine, &by_table.config)
             && by_table
                 .differences
                 .iter()
                 .any(|difference| removes_ephemeral_limit(difference, current, &config));
-        if was_held || may_be_held_by_older_ichor(machine, last, &by_table.config) {
-            by_table.basis = Basis::Inherited;
+        if was_held || keeps_worst_case(machine, &by_table.config) {
+            by_table.has_inherited_effects = true;
             return by_table;
         }
         Self {
             config,
             differences,
-            basis,
+            has_inherited_effects: false,
             assumed_disk,
         }
     }
@@ -120,10 +84,8 @@ pub fn differences_to_show(
     rendered: &Config,
     concealed: &Concealed,
 ) -> Vec<Difference> {
-    if (may_be_held_by_older_ichor(machine, last, rendered)
-        || was_assessed_by_0_6_0(machine, rendered))
-        && Assessment::of(machine, last, current, rendered.clone(), concealed).basis
-            == Basis::Inherited
+    if (keeps_worst_case(machine, rendered) || keeps_wipe_for_ephemeral(machine, rendered))
+        && Assessment::of(machine, last, current, rendered.clone(), concealed).has_inherited_effects
     {
         return concealed.diff(current, rendered);
     }
@@ -154,43 +116,6 @@ pub(crate) fn is_ephemeral(path: &str) -> bool {
         || path.starts_with("VolumeConfig EPHEMERAL: provisioning")
 }
 
-/// Whether an earlier release of Ichor may have held or staged the `declared` configuration.
-///
-/// In that case the status already has the hash of the configuration, but the machine is not ready
-/// and has no condition `ChangeAssessed`. The reason of `Ready` alone is no proof, because a lost
-/// connection overwrites it.
-fn may_be_held_by_older_ichor(
-    machine: &TalosMachine,
-    last: &LastChange,
-    declared: &Config,
-) -> bool {
-    let conditions = machine.conditions();
-    let is_true = |kind: &str| {
-        conditions
-            .iter()
-            .any(|condition| condition.type_ == kind && condition.status == "True")
-    };
-    let awaits_wipe_or_reboot = conditions.iter().any(|condition| {
-        [INSTALL_TIME_ONLY_CHANGE, REBOOT_REQUIRED].contains(&condition.reason.as_str())
-    });
-    // If the machine has run this configuration before, the difference is only drift, unless the
-    // correction of that drift is already staged or held.
-    let is_drift = machine.applied_hash() == machine.config_hash()
-        && last.reboot.is_none()
-        && !awaits_wipe_or_reboot;
-    !is_true(READY)
-        && !is_drift
-        && !is_true(CHANGE_ASSESSED)
-        && has_config_hash_of(machine, declared)
-}
-
-/// Whether `status.configHash` of the machine is the hash of this configuration.
-fn has_config_hash_of(machine: &TalosMachine, config: &Config) -> bool {
-    machine
-        .config_hash()
-        .is_some_and(|recorded| recorded == hash(&config.to_yaml()))
-}
-
 /// Lowers the effect of each difference for which this machine needs less than the table says.
 ///
 /// Returns the new installation disk if a lowered effect assumes that Talos runs from that disk.
@@ -207,7 +132,7 @@ fn lower_effects(
     }
     let mut assumed_disk = None;
     for detail in details {
-        if is_live_feature(detail) && was_assessed_without_features(machine, rendered) {
+        if is_live_feature(detail) && keeps_reboot_for_features(machine, rendered) {
             detail.is_live_since_1_14 = false;
         }
         let difference = &mut detail.difference;
@@ -249,17 +174,6 @@ fn lower_effects(
 /// Whether a difference is in `machine.features`, and Talos applies it at once from 1.14 on.
 fn is_live_feature(detail: &Detail) -> bool {
     detail.is_live_since_1_14 && detail.difference.path.starts_with("machine.features.")
-}
-
-/// Whether Ichor 0.6.0 or 0.7.0 has assessed exactly this configuration. These releases required a
-/// reboot for `machine.features`, so the change stays staged or held. Its lists keep the order that
-/// this assessment gave them.
-fn was_assessed_without_features(machine: &TalosMachine, rendered: &Config) -> bool {
-    let has_old_reason = machine.conditions().iter().any(|condition| {
-        condition.type_ == CHANGE_ASSESSED
-            && Some(condition.reason.as_str()) != Basis::MachineWithFeatures.reason()
-    });
-    has_old_reason && has_config_hash_of(machine, rendered)
 }
 
 /// Whether the machine is known to run Talos 1.14 or later. Alphas and betas of 1.14.0 do not
@@ -357,8 +271,7 @@ fn ephemeral_loses_limit(before: &Config, after: &Config) -> bool {
 }
 
 /// Whether a difference is part of removing the size limit of EPHEMERAL. A difference that
-/// [`may_grow`] already covers does not count. Ichor 0.6.0 held the other ones for a wipe, although
-/// a reboot is enough.
+/// [`may_grow`] already covers does not count.
 fn removes_ephemeral_limit(difference: &Difference, current: &Config, rendered: &Config) -> bool {
     let path = &difference.path;
     difference.effect == Effect::Installation
@@ -366,16 +279,6 @@ fn removes_ephemeral_limit(difference: &Difference, current: &Config, rendered: 
         && is_ephemeral(path)
         && ephemeral_loses_limit(current, rendered)
         && !(is_volume_size(path) && may_grow(path, current, rendered) == Some(true))
-}
-
-/// Whether Ichor 0.6.0 has assessed exactly this configuration. That release gave the condition
-/// `ChangeAssessed` the reason `ChangeAssessed`.
-fn was_assessed_by_0_6_0(machine: &TalosMachine, declared: &Config) -> bool {
-    machine
-        .conditions()
-        .iter()
-        .any(|condition| condition.reason == CHANGE_ASSESSED)
-        && has_config_hash_of(machine, declared)
 }
 
 fn provisioning<'a>(config: &'a Config, volume: &str) -> Option<&'a Value> {

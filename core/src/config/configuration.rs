@@ -5,7 +5,7 @@ pub use crate::common::text::hash;
 pub use ichor_machineconfig::kubernetes_version;
 
 use crate::MachineExt as _;
-use crate::config::assessment::{Assessment, Basis};
+use crate::config::assessment::Assessment;
 use crate::config::claims::{Claim, Conflict, claims};
 use crate::config::encryption::lacks_key;
 use crate::config::harmful::{self, Variables};
@@ -13,6 +13,7 @@ use crate::config::lookup::find;
 use crate::config::risks::Risks;
 use crate::config::tested::{Refusal, Tested, TestedPatches};
 use crate::config::{patch_text, reach, reboot_cause, rotation, sections, tags};
+use crate::earlier::render::{Rewrite, corrections};
 use crate::last_change::LastChange;
 use ichor_crds::{Install, TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage};
 use ichor_machineconfig::{
@@ -146,8 +147,8 @@ pub struct Update {
     pub reboot_cause: Option<String>,
     /// The names of the patches that cause the change, if it may have to be sent in try mode.
     pub tried_patches: Vec<String>,
-    /// What has decided the effects of the differences.
-    pub basis: Basis,
+    /// Whether the differences keep the effects in `status.inherited`, although the machine needs less.
+    pub has_inherited_effects: bool,
     /// A new installation disk. The update waits until the machine has shown that Talos runs from
     /// this disk.
     pub unconfirmed_disk: Option<Install>,
@@ -362,7 +363,7 @@ impl Objects {
         let Assessment {
             config,
             differences,
-            basis,
+            has_inherited_effects,
             assumed_disk,
         } = Assessment::of(
             &self.machine,
@@ -423,11 +424,13 @@ impl Objects {
             rendered,
             parts,
             risks,
-            corrections: self.corrections(current, &config, &differences, secrets),
+            corrections: corrections(&self.machine, &differences, |rewrite| {
+                self.diff_from_rewritten(rewrite, current, &config, secrets)
+            }),
             differences,
             added: Vec::new(),
             shared: Vec::new(),
-            basis,
+            has_inherited_effects,
             unconfirmed_disk: assumed_disk,
         }
     }
@@ -456,47 +459,29 @@ impl Objects {
             .is_none_or(|first| install_image(&first) == Some(image))
     }
 
-    /// Returns the differences that Ichor 0.1 would not have found [corrections-wait].
-    ///
-    /// Ichor 0.1 applied the deletions of a patch last, and kept a KubeSpanEndpointsConfig as an
-    /// unknown document. The result is empty once a later release has seen the machine run its
-    /// render (`status.matchedAt`).
-    fn corrections(
+    /// Renders the configuration with rewritten patches, and returns how `config` differs from that.
+    fn diff_from_rewritten(
         &self,
+        rewrite: Rewrite,
         current: &Config,
         config: &Config,
-        differences: &[Difference],
         secrets: &Secrets,
     ) -> Vec<Difference> {
-        let status = self.machine.status.as_ref();
-        if differences.is_empty() || status.is_some_and(|status| status.matched_at.is_some()) {
-            return Vec::new();
-        }
         let mut patches = self
             .parse_patches(&TestedPatches::default())
             .unwrap_or_default();
-        let mut is_reordered = false;
+        let mut is_rewritten = false;
         for (_, patch) in &mut patches {
-            if let Some(reordered) = patch.with_deletions_last() {
-                *patch = Rc::new(reordered);
-                is_reordered = true;
+            if let Some(rewritten) = rewrite(patch) {
+                *patch = Rc::new(rewritten);
+                is_rewritten = true;
             }
         }
-        let corrected = if is_reordered
-            && let Ok(old_render) = self.render_with(Some(current), secrets, &patches)
-        {
-            self.concealed().diff(&old_render, config)
+        if is_rewritten && let Ok(other) = self.render_with(Some(current), secrets, &patches) {
+            self.concealed().diff(&other, config)
         } else {
             Vec::new()
-        };
-        let is_corrected = |difference: &&Difference| {
-            corrected
-                .iter()
-                .any(|correction| correction.path == difference.path)
-                || (difference.path == "document KubeSpanEndpointsConfig"
-                    && difference.rendered.is_none())
-        };
-        differences.iter().filter(is_corrected).cloned().collect()
+        }
     }
 
     /// Renders the configuration without patches, and again after each patch. Each result comes

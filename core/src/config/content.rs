@@ -188,7 +188,7 @@ impl Content {
         match self {
             Self::Parts(parts) => parts.iter().all(|part| rendered.value(part) == part.after),
             Self::Sections { names, hash } => {
-                // Releases up to 0.5.0 stored the fingerprint without sorting the lists.
+                // A stored fingerprint may also be that of the unsorted lists.
                 let unsorted = |config: Config| sections::fingerprint(&config, names);
                 *hash == fingerprint(rendered, names)
                     || *hash == Config::parse(rendered.text()).ok().map(unsorted)
@@ -399,28 +399,22 @@ impl Update {
     /// Returns a short ID of the change. Every machine that gets exactly this change has the same
     /// ID.
     pub fn id(&self) -> String {
-        self.id_of(self.part_digests())
+        self.id_of(self.parts.iter())
     }
 
-    /// Returns the ID in the form that Ichor stored up to 0.10.0, which left out the tags.
-    pub fn id_without_tags(&self) -> String {
-        let settings = self.parts.iter().filter(|part| !part.is_tag());
-        self.id_of(settings.map(part_digest))
-    }
-
-    fn id_of(&self, digests: impl Iterator<Item = u64>) -> String {
-        let digests: Vec<String> = digests.map(|digest| digest.to_string()).collect();
+    /// Returns the ID for some parts of the update.
+    pub(crate) fn id_of<'a>(&self, parts: impl Iterator<Item = &'a Part>) -> String {
+        let digests: Vec<String> = parts.map(|part| part_digest(part).to_string()).collect();
         let long = if digests.is_empty() {
-            self.legacy_id("")
+            self.hash_of_differences("")
         } else {
             hash(&digests.join(" "))
         };
         format!("{long:.ID_LENGTH$}")
     }
 
-    /// Returns the ID in the form that Ichor stored up to 0.4.0. `objects` identifies the state
-    /// of the objects.
-    pub fn legacy_id(&self, objects: &str) -> String {
+    /// Returns a hash of the differences. `objects` identifies the state of the objects.
+    pub(crate) fn hash_of_differences(&self, objects: &str) -> String {
         let differences: Vec<_> = self
             .differences
             .iter()

@@ -4,7 +4,7 @@
 //! The status of each control plane has digests of its encryption keys and token issuers. The
 //! configuration of a new control plane is compared with these digests.
 
-use ichor_crds::{Acceptance, TalosMachine};
+use ichor_crds::{EncryptionRecord, TalosMachine};
 use ichor_machineconfig::{Config, Encryption, Issuers, Secrets};
 use std::borrow::Cow;
 
@@ -12,66 +12,60 @@ use std::borrow::Cow;
 pub const COMPLETE_BUNDLE: &str =
     "ichor config bundle writes it from a control plane or its saved configuration";
 
-/// The entry in `status.clusterSettings` with the digests of the encryption keys.
-pub(crate) const KEYS: &str = "encryptionKeys";
-/// The entry in `status.clusterSettings` with the encrypted resources.
-pub(crate) const RESOURCES: &str = "encryptedResources";
-/// The entry in `status.clusterSettings` of a control plane that also reads unencrypted objects.
-pub const IDENTITY: &str = "identityProvider";
-/// The entry in `status.clusterSettings` with a digest of the service account token issuers.
-const ISSUERS: &str = "serviceAccountIssuers";
-/// Maximum length of an entry.
-const VALUE_MAX: usize = 512;
-
-/// Returns the entries for `status.clusterSettings` of a control plane with this configuration.
-pub fn report(config: &Config) -> Vec<Acceptance> {
+/// Returns `status.encryption` of a control plane with this configuration; `None` if it would be
+/// empty.
+pub fn report(config: &Config) -> Option<Box<EncryptionRecord>> {
     let encryption = Encryption::of(config);
-    let mut entries = Vec::new();
-    for (setting, mut items) in [
-        (KEYS, encryption.key_digests()),
-        (RESOURCES, encryption.resources()),
-    ] {
-        // Keep as many items as fit into one entry, with a space after each.
-        let mut length = 0;
-        items.retain(|word| {
-            length += word.len() + 1;
-            length <= VALUE_MAX
-        });
-        if !items.is_empty() {
-            entries.push(Acceptance::new(setting, items.join(" ")));
-        }
-    }
-    if encryption.has_identity() {
-        entries.push(Acceptance::new(IDENTITY, "true"));
-    }
-    if let Some(issuers) = Issuers::of(config).filter(|issuers| !issuers.are_default()) {
-        entries.push(Acceptance::new(ISSUERS, issuers.digest()));
-    }
-    entries
+    let issuers = Issuers::of(config).filter(|issuers| !issuers.are_default());
+    let mut record = EncryptionRecord {
+        keys: encryption.key_digests(),
+        resources: encryption.resources(),
+        identity: encryption.has_identity().then_some(true),
+        issuers: issuers.map(|issuers| issuers.digest()),
+    };
+    // The API server would refuse a status beyond its limits, and the machine would make no progress.
+    record
+        .resources
+        .retain(|resource| resource.len() <= EncryptionRecord::RESOURCE_MAX);
+    record.resources.truncate(EncryptionRecord::ITEMS_MAX);
+    record.keys.truncate(EncryptionRecord::ITEMS_MAX);
+    (record != EncryptionRecord::default()).then(|| Box::new(record))
+}
+
+/// Returns the [`report`] in the status of a control plane.
+pub fn reported(machine: &TalosMachine) -> Option<&EncryptionRecord> {
+    machine.status.as_ref()?.encryption.as_deref()
 }
 
 /// Names what a new control plane with the configuration `new` would lack, compared with the
 /// [`report`] of an existing control plane.
-pub fn lacking(new: &Config, reported: &[Acceptance]) -> Option<&'static str> {
+pub fn lacking(new: &Config, reported: &EncryptionRecord) -> Option<&'static str> {
     let encryption = Encryption::of(new);
     let mut keys = encryption.key_digests().into_iter();
     let resources = encryption.resources();
     let issuers = Issuers::of(new).map(|issuers| issuers.digest());
     // The API server encrypts with its first key. If the new control plane had a different first
     // key, the other control planes could not read what it writes.
-    let has_same_first_key = reported_items(reported, KEYS)
-        .next()
+    let has_same_first_key = reported
+        .keys
+        .first()
         .is_none_or(|first| keys.as_slice().first().is_some_and(|own| own == first));
     // `keys.any` continues after the previous match, so the keys must also be in the same order.
-    let has_keys_in_order =
-        reported_items(reported, KEYS).all(|wanted| keys.any(|own| own == wanted));
+    let has_keys_in_order = reported
+        .keys
+        .iter()
+        .all(|wanted| keys.any(|own| own == *wanted));
     if !has_same_first_key || !has_keys_in_order {
         Some("the encryption keys, with their names and their order")
-    } else if !reported_items(reported, RESOURCES).all(|wanted| covers(&resources, wanted)) {
+    } else if !reported
+        .resources
+        .iter()
+        .all(|wanted| covers(&resources, wanted))
+    {
         Some("the encrypted resources")
-    } else if reported_items(reported, IDENTITY).next().is_some() && !encryption.has_identity() {
+    } else if reported.identity == Some(true) && !encryption.has_identity() {
         Some("the encryption provider identity")
-    } else if !reported_items(reported, ISSUERS).all(|wanted| issuers.as_deref() == Some(wanted)) {
+    } else if reported.issuers.is_some() && issuers != reported.issuers {
         Some("the issuers of service account tokens")
     } else {
         None
@@ -86,9 +80,8 @@ pub fn secrets_for_joining<'a, 'm>(
     control_planes: impl Iterator<Item = &'m TalosMachine>,
 ) -> Cow<'a, Secrets> {
     let has_identity = control_planes
-        .flat_map(|machine| &machine.status)
-        .flat_map(|status| &status.cluster_settings)
-        .any(|entry| entry.setting == IDENTITY);
+        .filter_map(reported)
+        .any(|record| record.identity == Some(true));
     if has_identity {
         Cow::Owned(secrets.with_identity())
     } else {
@@ -100,17 +93,6 @@ pub fn secrets_for_joining<'a, 'm>(
 pub fn lacks_key(config: &Config, wanted: &Encryption) -> bool {
     let own = Encryption::of(config).key_digests();
     !config.is_worker() && wanted.key_digests().iter().any(|key| !own.contains(key))
-}
-
-/// Returns the items of an entry in a [`report`].
-pub(crate) fn reported_items<'a>(
-    reported: &'a [Acceptance],
-    setting: &'a str,
-) -> impl Iterator<Item = &'a str> {
-    reported
-        .iter()
-        .filter(move |entry| entry.setting == setting)
-        .flat_map(|entry| entry.value.split(' '))
 }
 
 /// Whether `resources` include a resource such as `widgets.example.com`, either by name or through
@@ -137,7 +119,7 @@ mod tests {
             let document = json!({"apiVersion": "v1alpha1", "kind": "KubeEtcdEncryptionConfig", "config": {"resources": resources}});
             Config::parse(&document.to_string()).expect("a configuration")
         };
-        let reported = report(&config("secretbox"));
+        let reported = report(&config("secretbox")).expect("a key");
         // The providers of the new control plane, and whether it lacks something.
         for (new, want) in [
             ("secretbox", false),

@@ -14,8 +14,7 @@ pub const ADVICE: &str = "Talos cannot try a change of the network or of the onl
 /// Changes that would be tried if no reboot were needed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Untried {
-    /// The individual changes. Releases up to 0.5.0 asked for one acceptance per change, and such
-    /// acceptances still work.
+    /// The individual changes. One acceptance for each of them is as good as `entry`.
     pub changes: Vec<RiskyChange>,
     /// The single entry that accepts all the changes. Its value is a digest, and its `current`
     /// field lists the changes for a person to read.

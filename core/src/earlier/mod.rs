@@ -3,3 +3,9 @@
 //!
 //! Each function here needs a render, a Lease or a reading of a machine. The module `earlier` of
 //! `ichor-crds` migrates everything else.
+
+pub(crate) mod change;
+pub(crate) mod effects;
+pub(crate) mod render;
+#[cfg(test)]
+pub(crate) mod tests;

@@ -1,70 +1,64 @@
-//! The stored form of a machine's last change of configuration.
-//!
-//! The status of a TalosMachine keeps it in five records and six conditions. [`LastChange`] decodes
-//! them into one value, and encodes that value again. No other module reads or writes them, except
-//! to display a condition. `docs/development/changes.md` explains the states.
+//! Reads from the status of a TalosMachine where its last change of configuration stands.
+//! `docs/development/changes.md` explains the states.
 
-mod codec;
-mod earlier;
+mod checks;
 mod record;
 mod state;
-mod stated;
 #[cfg(test)]
 mod tests;
 
-pub use earlier::{
-    ID_LENGTH, has_inherited_reboot, has_only_failed_try, inherited_trial, is_staged_on,
-    may_have_inherited_change, may_have_inherited_reboot, note_own_change,
-};
-pub use record::{
-    Checks, Content, ControllerWarning, FailedChecks, Failure, Record, ServerKind, Unproven,
-    Verdict,
-};
-pub use state::{ChangeState, Release};
-pub use stated::{Stamp, Stated};
+pub use checks::{ServerKind, controller_warning, failed_controllers, has_failed_check};
+pub use record::{Content, Record, Unproven};
+pub use state::{ChangeState, Failure, Release};
 
 use ichor_crds::{RebootRecord, TalosMachine, TalosMachineStatus, TrialRecord, TryRecord};
 
-/// Everything that the status of a machine says about its last change.
+/// Length of the ID of a change.
+pub const ID_LENGTH: usize = 16;
+
+/// The fields of a machine's status from which the state of its last change follows.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct LastChange {
     /// The change and its verdict. Only `judge` and `on_send` in `machines::change` alter it, and a
     /// first configuration clears it.
     pub record: Record,
-    /// What the change has broken on a machine that Talos still reports as ready.
-    pub checks: Checks,
-    /// Why the machine must not boot the configuration that it has staged.
-    pub unsafe_to_reboot: Option<Stated<String>>,
     /// The configuration that was sent in try mode, until Ichor confirms it.
     pub tried: Option<Box<TryRecord>>,
     /// The configuration for the next boot, and the progress of that reboot.
     pub reboot: Option<Box<RebootRecord>>,
     /// The place of the machine in the rollout, for the next leader.
     pub trial: Option<Box<TrialRecord>>,
-    /// The ID of the last change after which the machine rebooted by itself.
-    pub rebooted_by: Option<String>,
     /// Whether the change was staged, and the machine has not been seen to reboot since.
     is_on_staging_boot: bool,
-    /// Whether a release up to 0.9.0 may have staged or tried the change.
-    may_be_inherited: bool,
+    /// Whether the status has `inherited.change`.
+    is_inherited: bool,
 }
 
 impl LastChange {
-    /// Decodes the status of a machine.
+    /// Reads the status of a machine.
     pub fn of(machine: &TalosMachine) -> Self {
         machine
             .status
             .as_ref()
-            .map(Self::decode)
+            .map(Self::in_status)
             .unwrap_or_default()
     }
 
-    /// Decodes a status, lets `edit` alter the result, and encodes it into the same status.
-    pub fn edit<T>(status: &mut TalosMachineStatus, edit: impl FnOnce(&mut Self) -> T) -> T {
-        let mut last = Self::decode(status);
-        let result = edit(&mut last);
-        last.encode(status);
-        result
+    /// Reads a status.
+    pub fn in_status(status: &TalosMachineStatus) -> Self {
+        let change = status.unproven_change.as_deref().map(Unproven::from);
+        let staged_on = change.as_ref().and_then(|change| change.staged_on.as_ref());
+        Self {
+            is_on_staging_boot: staged_on.is_some() && staged_on == status.boot_id.as_ref(),
+            is_inherited: status.inherited.change == Some(true),
+            record: Record {
+                change,
+                failed: status.failed_change.as_deref().cloned(),
+            },
+            tried: status.network_try.clone(),
+            reboot: status.reboot.clone(),
+            trial: status.trial.clone(),
+        }
     }
 
     /// Returns the change with which the machine has not been healthy yet.
@@ -74,7 +68,7 @@ impl LastChange {
 
     /// Whether the status has a verdict. A correction keeps one until the machine is healthy.
     pub fn has_verdict(&self) -> bool {
-        self.record.verdict.is_some()
+        self.record.failed.is_some()
     }
 
     /// Returns the change that waits for the next boot, unless it corrects a failed one.
@@ -95,12 +89,23 @@ impl LastChange {
 
 /// Returns the content of a machine's unproven change.
 pub fn unproven_content(machine: &TalosMachine) -> Option<Content> {
-    Some(LastChange::of(machine).record.change?.content)
+    let change = machine.status.as_ref()?.unproven_change.as_deref()?;
+    Some(Unproven::from(change).content)
 }
 
 /// Returns the names of the patches that still have parts of a machine's failed change.
 pub fn failed_patches(machine: &TalosMachine) -> Vec<String> {
-    LastChange::of(machine).record.failed_patches().to_vec()
+    machine
+        .status
+        .iter()
+        .flat_map(|status| &status.failed_change)
+        .flat_map(|failed| failed.patches.clone())
+        .collect()
+}
+
+/// Returns why a machine must not boot the configuration that it has staged.
+pub fn unsafe_to_reboot(machine: &TalosMachine) -> Option<&str> {
+    machine.status.as_ref()?.unsafe_to_reboot.as_deref()
 }
 
 /// Returns the record of a machine's last try, unless that try was confirmed.

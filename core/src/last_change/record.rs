@@ -1,12 +1,9 @@
-//! The types that describe a machine's last change: what it consists of, the verdict on it, and
-//! what it has broken.
+//! A machine's last change with its parts parsed, and the verdict on it.
 
-use super::Stated;
-use ichor_crds::TimeServersRecord;
-use ichor_crds::conditions::controller::BREAKS_NEXT_BOOT;
+use ichor_crds::{FailedChange, TalosMachineStatus, UnprovenChange, Verdict};
 use ichor_machineconfig::Part;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
-use std::collections::BTreeSet;
 
 /// A machine's last change and the verdict on it. The default, with all fields empty, means that
 /// the machine has no unproven or failed change.
@@ -14,21 +11,25 @@ use std::collections::BTreeSet;
 pub struct Record {
     /// The field `status.unprovenChange`.
     pub change: Option<Unproven>,
-    /// The condition `ChangeFailed`.
-    pub verdict: Option<Stated<Verdict>>,
-    /// The condition `FailedPatches`.
-    pub patches: Option<Stated<Vec<String>>>,
+    /// The field `status.failedChange`.
+    pub failed: Option<FailedChange>,
 }
 
 impl Record {
     /// Returns the names of the patches that still have parts of the failed change.
     pub fn failed_patches(&self) -> &[String] {
-        self.patches.as_ref().map_or(&[], |names| names.value())
+        self.failed.as_ref().map_or(&[], |failed| &failed.patches)
     }
 
-    /// Returns the value of the condition `ChangeFailed`.
-    pub fn verdict(&self) -> Option<&Verdict> {
-        self.verdict.as_ref().map(Stated::value)
+    /// Returns the verdict on a change that has failed.
+    pub fn verdict(&self) -> Option<Verdict> {
+        self.failed.as_ref().map(|failed| failed.verdict)
+    }
+
+    /// Writes both fields into a status.
+    pub fn store(self, status: &mut TalosMachineStatus) {
+        status.unproven_change = self.change.map(|change| Box::new(change.into()));
+        status.failed_change = self.failed.map(Box::new);
     }
 }
 
@@ -56,12 +57,49 @@ impl Unproven {
     }
 }
 
+impl From<&UnprovenChange> for Unproven {
+    fn from(stored: &UnprovenChange) -> Self {
+        // An entry without digests is the name of a whole section.
+        let content = match stored.parts.iter().map(|text| Part::parse(text)).collect() {
+            Some(parts) => Content::Parts(parts),
+            None => Content::Sections {
+                names: stored.parts.clone(),
+                hash: stored.hash.clone(),
+            },
+        };
+        Self {
+            content,
+            recorded_at: stored.recorded_at.as_ref().map(|time| time.0),
+            staged_on: stored.staged_on.clone(),
+            replaces: stored.replaces.clone(),
+            is_undone: stored.undone == Some(true),
+        }
+    }
+}
+
+impl From<Unproven> for UnprovenChange {
+    fn from(change: Unproven) -> Self {
+        let (parts, hash) = match change.content {
+            Content::Parts(parts) => (parts.iter().map(Part::to_string).collect(), None),
+            Content::Sections { names, hash } => (names, hash),
+        };
+        Self {
+            parts,
+            hash,
+            recorded_at: change.recorded_at.map(Time),
+            staged_on: change.staged_on,
+            replaces: change.replaces,
+            undone: change.is_undone.then_some(true),
+        }
+    }
+}
+
 /// What a change consists of. `config::content` compares it with configurations.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Content {
     /// Its settings and list items.
     Parts(Vec<Part>),
-    /// Whole sections, if the change is too large to list, or if release 0.4.0 has recorded it.
+    /// Whole sections, if the change cannot be listed part by part.
     Sections {
         /// The names of the sections.
         names: Vec<String>,
@@ -96,119 +134,5 @@ impl Content {
             Self::Parts(parts) => parts,
             Self::Sections { .. } => &[],
         }
-    }
-}
-
-/// What has become of a change that has failed.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Verdict {
-    /// The change reaches no other machine.
-    Failed {
-        /// How it has failed.
-        failure: Failure,
-        /// The explanation for people.
-        message: String,
-    },
-    /// The objects have no part of the change any more. The hold returns with any part.
-    Corrected,
-    /// The objects no longer have the whole change. The hold returns only with all of its parts.
-    /// Ichor keeps this verdict, but does not give it any more.
-    CorrectedInPart,
-    /// A person has accepted `tryAgain`.
-    Accepted,
-    /// The machine has got a correction, and has yet to become healthy.
-    Retrying,
-}
-
-/// How a change has failed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Failure {
-    /// Talos or a person has taken the change back.
-    Undone,
-    /// The machine responds, but does not work.
-    Unhealthy,
-    /// The machine does not respond.
-    Lost,
-}
-
-/// What Ichor's own checks have found since a change.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Checks {
-    /// The condition `FailedChecks`.
-    pub failed: Option<Stated<FailedChecks>>,
-    /// The condition `HadNoNameServer`: no name server responded even before the change.
-    pub had_no_name_server: Option<Stated<()>>,
-    /// The field `status.timeServers`.
-    pub time_servers: TimeServersRecord,
-    /// The condition `ControllerWarning`.
-    pub controller_warning: Option<Stated<ControllerWarning>>,
-}
-
-impl Checks {
-    /// Returns what Ichor's changes have broken since the machine was last healthy.
-    pub fn into_failed(self) -> FailedChecks {
-        self.failed
-            .map(|failed| failed.value().clone())
-            .unwrap_or_default()
-    }
-
-    /// Whether all servers of a kind have stopped responding with one of Ichor's changes.
-    pub fn has_lost(&self, kind: ServerKind) -> bool {
-        match kind {
-            ServerKind::Name => self
-                .failed
-                .as_ref()
-                .is_some_and(|failed| failed.value().name_servers),
-            ServerKind::Time => self.time_servers.lost == Some(true),
-        }
-    }
-
-    /// Whether the check before the last change of a kind of servers has not found them silent.
-    /// Releases up to 0.11.0 made no such check of time servers, so their changes are not blamed.
-    pub fn may_have_had(&self, kind: ServerKind) -> bool {
-        match kind {
-            ServerKind::Name => self.had_no_name_server.is_none(),
-            ServerKind::Time => self.time_servers.silent_before == Some(false),
-        }
-    }
-}
-
-/// The servers that a machine needs, but without which Talos stays ready.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ServerKind {
-    /// Name servers.
-    Name,
-    /// NTP servers and PTP devices.
-    Time,
-}
-
-impl ServerKind {
-    /// All kinds. Name servers come first, because their silence also silences a time server that
-    /// has a host name.
-    pub const ALL: [Self; 2] = [Self::Name, Self::Time];
-}
-
-/// What Ichor's changes have broken on a machine.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct FailedChecks {
-    /// The names of the controllers of Talos that have failed.
-    pub controllers: BTreeSet<String>,
-    /// Whether all name servers have stopped responding.
-    pub name_servers: bool,
-}
-
-/// A fault of Talos's controllers for which no change is blamed.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ControllerWarning {
-    /// The reason of the condition.
-    pub reason: String,
-    /// The explanation for people.
-    pub message: String,
-}
-
-impl ControllerWarning {
-    /// Whether the kubelet, containerd or the static Pods may not start after the next boot.
-    pub fn breaks_next_boot(&self) -> bool {
-        self.reason == BREAKS_NEXT_BOOT
     }
 }

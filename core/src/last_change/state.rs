@@ -1,8 +1,8 @@
 //! Derives from a machine's status where its last change stands: on its way, proven, failed or
 //! released.
 
-use super::{Failure, LastChange, Verdict, is_open};
-use ichor_crds::TalosMachine;
+use super::{LastChange, is_open};
+use ichor_crds::{TalosMachine, Verdict};
 
 /// Where the last change of a machine stands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,6 +23,27 @@ pub enum ChangeState {
     Released(Release),
 }
 
+/// How a change has failed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Failure {
+    /// Talos or a person has taken the change back.
+    Undone,
+    /// The machine responds, but does not work.
+    Unhealthy,
+    /// The machine does not respond.
+    Lost,
+}
+
+impl From<Failure> for Verdict {
+    fn from(failure: Failure) -> Self {
+        match failure {
+            Failure::Undone => Self::Undone,
+            Failure::Unhealthy => Self::Unhealthy,
+            Failure::Lost => Self::Lost,
+        }
+    }
+}
+
 /// Why a failed change holds no other machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Release {
@@ -36,7 +57,9 @@ impl LastChange {
     /// Returns the state. A failure or its release takes precedence over an open try.
     pub fn state(&self) -> ChangeState {
         match self.record.verdict() {
-            Some(Verdict::Failed { failure, .. }) => ChangeState::Failed(*failure),
+            Some(Verdict::Undone) => ChangeState::Failed(Failure::Undone),
+            Some(Verdict::Unhealthy) => ChangeState::Failed(Failure::Unhealthy),
+            Some(Verdict::Lost) => ChangeState::Failed(Failure::Lost),
             Some(Verdict::Corrected | Verdict::CorrectedInPart) => {
                 ChangeState::Released(Release::Corrected)
             }
@@ -54,9 +77,8 @@ impl LastChange {
         };
         // A confirmation removes `status.networkTry`. So a try that is still stored, but not open,
         // has missed its deadline, and Talos has reverted the change. That does not apply to a change
-        // that was staged afterwards. Releases up to 0.9.0 held the other machines for such a change,
-        // too, and upgrading Ichor must not end that hold.
-        let is_staged_after_try = self.is_on_staging_boot && !self.may_be_inherited;
+        // that was staged afterwards, unless it is inherited.
+        let is_staged_after_try = self.is_on_staging_boot && !self.is_inherited;
         if change.is_undone || (self.tried.is_some() && !is_staged_after_try) {
             ChangeState::Failed(Failure::Undone)
         } else if change.replaces.is_some() {

@@ -17,8 +17,8 @@ use crate::common::status::spec_changed;
 use crate::common::text::{LINE_MAX, shorten};
 use crate::last_change::{ChangeState, staged_hash};
 use crate::machines::{
-    ApplyPlan, Comparison, ConfirmPlan, Facts, Report, record_answers, report_gate,
-    report_operation, report_refusal, report_turn, report_wait, set_healthy_condition,
+    ApplyPlan, Comparison, ConfirmPlan, Facts, Report, derive_conditions, record_answers,
+    report_gate, report_operation, report_refusal, report_turn, report_wait, set_health,
     tries_api_server,
 };
 use crate::operations::beside::operation_on;
@@ -116,7 +116,8 @@ async fn send<W: Writer>(
         record_answers(&mut status, facts);
         // The status may say "unhealthy" because of one failed read. If the report of the call were
         // lost, a fault of this change would seem older than the change, and would never fail it.
-        set_healthy_condition(&mut status, facts);
+        set_health(&mut status, facts);
+        derive_conditions(&mut status, &facts.machine, facts.now);
         let changed = with_trial_record(process, facts, status);
         facts.machine = process.store_record(&facts.machine, changed).await?;
         with_rollout(process, &facts.machine, |rollout| {

@@ -8,6 +8,7 @@ use super::reader::{Compared, Reader, Unread};
 use super::turns::{self, with_rollout};
 use crate::Parsed;
 use crate::config::configuration::hash;
+use crate::earlier::change::parts_of_inherited_id;
 use crate::last_change::ChangeState;
 use crate::last_change::is_trying;
 use crate::machines::{
@@ -57,9 +58,10 @@ pub async fn add_upkeep<R: Reader>(
     if let Comparison::Update(update) = &upkeep.comparison {
         let outcome =
             |id: String| with_rollout(process, &facts.machine, |rollout| rollout.outcome(&id));
+        // An inherited record has one of two other IDs.
         upkeep.outcome = outcome(update.id())
-            .or_else(|| outcome(update.id_without_tags()))
-            .or_else(|| outcome(update.legacy_id(&upkeep.objects)));
+            .or_else(|| outcome(update.id_of(parts_of_inherited_id(&update.parts))))
+            .or_else(|| outcome(update.hash_of_differences(&upkeep.objects)));
         if !update.risks.keys.is_empty() {
             facts.objects.keys = Some(process.keys(cluster).await?);
         }

@@ -3,7 +3,6 @@
 
 use crate::common::digest::{Digest, digest};
 use crate::common::memory::Memory;
-use crate::last_change::LastChange;
 use crate::machines::{Rollout, RunningConfiguration, Servers, Turn};
 use ichor_crds::TalosMachineStatus;
 use k8s_openapi::jiff::Timestamp;
@@ -144,7 +143,7 @@ impl Converged {
         let Some(status) = status else {
             return false;
         };
-        let may_have_staged = LastChange::decode(status).reboot.is_some();
+        let may_have_staged = status.reboot.is_some();
         let was_applied_or_matched = status.applied_at.is_some() || status.matched_at.is_some();
         // `configHash` may still be the hash of an edit that was reverted.
         let has_stale_hash = status.config_hash != status.applied_hash;

@@ -4,7 +4,7 @@ use super::process::Process;
 use super::turns::with_rollout;
 use super::writer::Writer;
 use crate::Next;
-use crate::last_change::{LastChange, has_failed_try};
+use crate::last_change::has_failed_try;
 use crate::machines::{Facts, Report};
 use ichor_crds::TalosMachineStatus;
 use kube::ResourceExt as _;
@@ -16,8 +16,7 @@ pub async fn report(
     mut report: Report,
 ) -> anyhow::Result<Next> {
     report.status = with_trial_record(process, facts, report.status);
-    let ends_failed_try =
-        has_failed_try(&facts.machine) && LastChange::decode(&report.status).tried.is_none();
+    let ends_failed_try = has_failed_try(&facts.machine) && report.status.network_try.is_none();
     let next = process.store_report(facts, report).await?;
     // A worker that the failed try has held must decide again. Otherwise, it would seem unable to
     // take its change, and a control plane would go first [order-by-harm].

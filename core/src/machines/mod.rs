@@ -45,7 +45,7 @@ pub use facts::{
 };
 pub use health::api_server::record_answers;
 pub use health::links::needs_links;
-pub(crate) use health::readiness::set_healthy_condition;
+pub(crate) use health::readiness::set_health;
 pub use health::readiness::{NO_POD_NETWORK, needs_node};
 pub use health::servers::needs_servers;
 pub use health::subnets::needs_subnets;
@@ -62,6 +62,7 @@ pub use joining::versions::{install_image, kubernetes_version};
 pub use plan::{Connection, Plan, decide};
 pub(crate) use power::{is_left_off, staged_warning};
 pub use rules::{needs_edit, responds_unhealthy};
+pub(crate) use status::conditions::derive_conditions;
 pub use status::report::{LONG_WAITS, Report};
 pub use status::{ONLY_WATCHED, first_status, notices};
 pub(crate) use upkeep::expected;

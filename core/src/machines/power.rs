@@ -6,7 +6,7 @@ use crate::last_change::staged_hash;
 use crate::talos::calls::Cause;
 use crate::talos::membership::{is_in_maintenance, is_powered_off};
 use crate::{HasConditions as _, MachineExt as _};
-use ichor_crds::conditions::{HEALTHY, MACHINE_OFF, POWERED_OFF, WAITING, machine as reason};
+use ichor_crds::conditions::{MACHINE_OFF, POWERED_OFF, WAITING, machine as reason};
 use ichor_crds::{TalosMachine, TalosMachineStatus};
 
 /// Whether Ichor has powered off the worker, and the current reading does not show it back on.
@@ -65,15 +65,13 @@ pub(super) fn hold(facts: &Facts, settings: &Settings) -> Option<Hold> {
 
 /// Sets or removes the conditions `PoweredOff` and `Waiting`.
 ///
-/// This must run before `Healthy` is set. It removes that condition from a machine that has
-/// returned, so that the condition gets a new transition time. With the old time, the machine would
+/// This must run before `status.health` is set. It removes that field from a machine that has
+/// returned, so that the field gets a new time. With the old time, the machine would
 /// seem unhealthy since its power-off, and its staged change would fail as soon as it boots.
 pub(super) fn set_power_conditions(status: &mut TalosMachineStatus, facts: &Facts) {
     let off = is_off(facts).then(|| describe(facts));
     if off.is_none() && is_powered_off(&facts.machine) {
-        status
-            .conditions
-            .retain(|condition| condition.type_ != HEALTHY);
+        status.health = None;
     }
     set_condition(
         status,

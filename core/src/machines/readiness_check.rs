@@ -5,7 +5,7 @@
 use crate::last_change::{ChangeState, LastChange};
 use crate::machines::Stored;
 use crate::talos::health::{Health, Node};
-use crate::talos::membership::health;
+use crate::talos::membership::is_healthy;
 use crate::{HasConditions as _, MachineExt as _};
 use ichor_crds::TalosMachine;
 use ichor_crds::conditions::AWAITING_POD_NETWORK;
@@ -40,8 +40,7 @@ fn rank(machine: &TalosMachine) -> (bool, Option<&str>) {
 /// reconciler already polls an unhealthy machine. During a change, an additional reading could catch
 /// a service that restarts, and fail a good change.
 fn is_at_rest(machine: &Stored) -> bool {
-    let is_healthy = health(machine).is_some_and(|healthy| healthy.status == "True");
-    if !machine.is_complete() || !machine.is_approved() || !is_healthy {
+    if !machine.is_complete() || !machine.is_approved() || !is_healthy(machine) {
         return false;
     }
     let last = LastChange::of(machine);

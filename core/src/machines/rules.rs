@@ -5,7 +5,7 @@ use crate::MachineExt as _;
 use crate::cluster::dead_members::DeadMembers;
 use crate::cluster::roles::{Suggestion, max_control_planes};
 use crate::common::version::{Minor, too_old};
-use crate::config::encryption::{COMPLETE_BUNDLE, lacking};
+use crate::config::encryption::{COMPLETE_BUNDLE, lacking, reported};
 use crate::config::rotation::is_switching;
 use crate::machines::change::reboot::is_rebooting;
 use crate::machines::change::{acceptance, commit, gate, tries};
@@ -230,12 +230,8 @@ fn encryption(facts: &Facts, settings: &Settings) -> Option<Hold> {
         .control_planes
         .iter()
         .filter(|other| other.is_approved() && !is_silent(other));
-    let (other, lacks) = responding.find_map(|other| {
-        Some((
-            other,
-            lacking(&first, &other.status.as_ref()?.cluster_settings)?,
-        ))
-    })?;
+    let (other, lacks) =
+        responding.find_map(|other| Some((other, lacking(&first, reported(other)?)?)))?;
     let text = format!(
         "Secret {} lacks what {} runs: {lacks}. Store a complete bundle ({COMPLETE_BUNDLE})",
         facts.cluster.as_ref().ok()?.spec.secrets_bundle_ref.name,

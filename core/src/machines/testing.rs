@@ -7,10 +7,9 @@
 
 use crate::MachineExt as _;
 use crate::common::time::elapsed;
-use crate::last_change::{ChangeState, Content, LastChange, Unproven, Verdict};
+use crate::last_change::{ChangeState, Content, LastChange, Unproven};
 use crate::talos::membership::{health, is_powered_off};
-use ichor_crds::conditions::health::UNREACHABLE;
-use ichor_crds::{MachineRole, TalosMachine};
+use ichor_crds::{HealthState, MachineRole, TalosMachine, Verdict};
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
 use std::time::Duration;
@@ -130,8 +129,8 @@ impl OpenTest {
             }
             None => None,
         };
-        // Releases up to 0.10.0 held a correction without a time limit, and upgrading Ichor must not
-        // end such a hold. A status does not show which release has sent the correction.
+        // A correction holds the others without a time limit. The status does not show whether that
+        // hold is inherited, and upgrading Ichor must not end an inherited one.
         let sign = in_status
             .into_iter()
             .chain(in_operation)
@@ -250,8 +249,8 @@ fn sign_in_status(machine: &TalosMachine, last: &LastChange) -> Option<Sign> {
         return None;
     }
     let health = health(machine).map(|healthy| {
-        let since = healthy.last_transition_time.0;
-        let health = if healthy.status == "True" {
+        let since = healthy.since.0;
+        let health = if healthy.is_healthy() {
             Health::Good
         } else if change.may_explain_fault_since(since) {
             Health::NewFault
@@ -280,7 +279,8 @@ fn phase_of_staged(machine: &TalosMachine, last: &LastChange, state: Health) -> 
         return None;
     }
     if last.state() == ChangeState::Staged {
-        let is_silent = health(machine).is_some_and(|healthy| healthy.reason == UNREACHABLE);
+        let is_silent =
+            health(machine).is_some_and(|health| health.state == HealthState::Unreachable);
         return is_silent.then_some(Phase::Down);
     }
     match state {
@@ -304,7 +304,7 @@ fn sign_of_applied(
         Some(Health::OlderFault) => last.has_verdict(),
         Some(Health::Good) | None => false,
     };
-    let is_correction = last.record.verdict() == Some(&Verdict::Retrying);
+    let is_correction = last.record.verdict() == Some(Verdict::Retrying);
     let Some(trial) = last.trial.as_deref() else {
         // A call that was not sent has no trial, but its record stays.
         let is_trying = last.state() == ChangeState::Trying;

@@ -225,7 +225,7 @@ fn one_rule_protects_an_own_address_from_each_wipe() {
         ("one that only misses a dial", NEW, RunningEndpoint::Silent, |facts| set(&mut facts.machines[2], "Ready", false, "ClusterTransitioning"), "waits"),
         ("the new endpoint has failed on it", NEW, runs(OLD), |facts| {
             put_on_trial(&mut facts.machines[0], "v1.14");
-            set(&mut facts.machines[0], "ChangeFailed", true, "Unhealthy");
+            facts.machines[0].status.get_or_insert_default().failed_change = Some(Box::new(ichor_crds::Verdict::Unhealthy.into()));
         }, "waits"),
         ("a machine runs a VIP that only it can hold", NEW, runs("https://10.5.0.9:6443"), |facts| facts.machines[0].status.get_or_insert_default().virtual_addresses.push("10.5.0.9".to_owned()), "waits"),
         ("a paused one", NEW, runs(OLD), |facts| facts.machines[2].spec.paused = Some(true), "warns"),

@@ -10,7 +10,7 @@ use super::status::Draft;
 use crate::cluster::skew::Running;
 use crate::common::text::listed;
 use crate::operations::steps::Step;
-use crate::talos::membership::health;
+use crate::talos::membership::{health, is_healthy};
 use crate::{MachineExt as _, OperationExt as _};
 use ichor_crds::{MachineOperationStatus, TalosMachine, TalosOperation};
 use kube::ResourceExt as _;
@@ -22,7 +22,7 @@ const RETURNED: &str =
 pub fn may_have_returned(before: &TalosMachine, now: &TalosMachine) -> bool {
     let boot_and_health = |machine: &TalosMachine| {
         let boot = machine.status.as_ref()?.boot_id.clone();
-        Some((boot, health(machine)?.status.clone()))
+        Some((boot, health(machine)?.is_healthy()))
     };
     boot_and_health(before) != boot_and_health(now)
 }
@@ -81,7 +81,7 @@ fn is_back_after_failure(
         && entry.step.as_deref() == Some(Step::Reboot.id())
         && has_rebooted
         && Running::of(machine).talos == Some(upgrade.version.as_str())
-        && health(machine).is_some_and(|healthy| healthy.status == "True")
+        && is_healthy(machine)
 }
 
 #[cfg(test)]

@@ -7,9 +7,10 @@ use crate::cluster::access::is_approved_control_plane;
 use crate::cluster::roles::may_be_lost;
 use crate::cluster::skew::Running;
 use crate::common::text::listed;
+use crate::earlier::change::has_only_failed_try;
 use crate::git::tools::Tool;
 use crate::last_change::{
-    ChangeState, LastChange, Verdict, failed_patches, has_only_failed_try, reboot_record,
+    ChangeState, failed_patches, has_failed_check, reboot_record, unsafe_to_reboot,
 };
 use crate::machines::{LONG_WAITS, is_left_off, staged_warning};
 use crate::operations::preflight::is_about_to_stage;
@@ -20,10 +21,10 @@ use crate::talos::membership::{
 use crate::{HasConditions as _, MachineExt as _};
 use ichor_crds::conditions::operation::STEP_FAILED;
 use ichor_crds::conditions::{
-    AWAITING_POD_NETWORK, CHANGE_FAILED, ETCD_HAS_LEADER, LOCKED_OUT, NEEDS_REBOOT, POWERED_OFF,
-    READY, STALLED, VERSIONS_DIFFER, WAITING, health::UNHEALTHY, machine as reason,
+    AWAITING_POD_NETWORK, CHANGE_FAILED, ETCD_HAS_LEADER, HEALTHY, LOCKED_OUT, NEEDS_REBOOT,
+    POWERED_OFF, READY, STALLED, VERSIONS_DIFFER, WAITING, health::UNHEALTHY, machine as reason,
 };
-use ichor_crds::{Acceptance, Approval, TalosMachine};
+use ichor_crds::{Acceptance, Approval, MachineHealth, TalosMachine};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt as _;
@@ -190,10 +191,9 @@ impl MachineDigest {
             is_unchecked: ready(machine).is_some_and(|ready| ready.reason == reason::APPLIED),
             is_control_plane: is_approved_control_plane(machine),
             is_lost_control_plane: may_be_lost(machine),
-            // Earlier releases did not write the condition `Healthy`. Without it, a ready machine
-            // is taken to be healthy.
+            // A status may lack the health. A ready machine is then taken to be healthy.
             is_healthy: health(machine)
-                .map(|healthy| healthy.status == "True")
+                .map(MachineHealth::is_healthy)
                 .or_else(|| is_ready(machine).then_some(true)),
             is_paused: spec.paused == Some(true),
             lacks_pod_network: is_true(machine, AWAITING_POD_NETWORK),
@@ -212,7 +212,7 @@ impl MachineDigest {
             verdict: machine
                 .condition(CHANGE_FAILED)
                 .map(|verdict| verdict.message.clone()),
-            is_unsafe_to_reboot: LastChange::of(machine).unsafe_to_reboot.is_some(),
+            is_unsafe_to_reboot: unsafe_to_reboot(machine).is_some(),
             is_about_to_stage: is_about_to_stage(machine),
             awaits_repair_by_reboot: awaits_repair_by_reboot(machine),
             awaits: what_change_awaits(machine),
@@ -373,8 +373,7 @@ pub fn awaits_approval(machine: &TalosMachine) -> bool {
 /// Returns the name of the Talos log that has the cause of a machine's fault, if the status shows
 /// which log that is.
 pub fn cause_log(machine: &TalosMachine) -> Option<&'static str> {
-    let checks = LastChange::of(machine).checks;
-    (checks.failed.is_some() || checks.controller_warning.is_some()).then_some("controller-runtime")
+    has_failed_check(machine).then_some("controller-runtime")
 }
 
 /// Returns the state of a machine according to its own object, without regard to operations or
@@ -401,10 +400,11 @@ fn assess_by_status(machine: &TalosMachine) -> Assessment {
             return Assessment::new(Level::PoweredOff, POWERED_OFF, &off.message);
         }
         if ready.reason == reason::CURRENT_CONFIG_UNAVAILABLE
-            && !matches!(
-                LastChange::of(machine).record.verdict(),
-                Some(Verdict::Failed { .. })
-            )
+            && !machine
+                .status
+                .iter()
+                .flat_map(|status| &status.failed_change)
+                .any(|failed| failed.verdict.holds_others())
             && !is_true(machine, LOCKED_OUT)
         {
             return Assessment::new(Level::PoweredOff, UNREACHABLE, &off.message)
@@ -467,7 +467,7 @@ fn awaits_repair_by_reboot(machine: &TalosMachine) -> bool {
     ready(machine).is_some_and(|ready| ready.reason == reason::REBOOT_REQUIRED)
         && cause_without_remedy(machine, reason::REBOOT_REQUIRED).is_some()
         && unhealthy_condition(machine).is_some()
-        && LastChange::of(machine).unsafe_to_reboot.is_none()
+        && unsafe_to_reboot(machine).is_none()
 }
 
 fn offers_try_again(machine: &TalosMachine) -> bool {
@@ -532,7 +532,9 @@ fn awaits_policy_reboot(machine: &TalosMachine) -> bool {
 
 /// Returns the condition `Healthy` of a machine that runs, but fails the health check.
 fn unhealthy_condition(machine: &TalosMachine) -> Option<&Condition> {
-    health(machine).filter(|healthy| healthy.reason == UNHEALTHY)
+    machine
+        .condition(HEALTHY)
+        .filter(|healthy| healthy.reason == UNHEALTHY)
 }
 
 /// Returns the state of an unreachable machine. The text says "not ready since", because the

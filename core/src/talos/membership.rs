@@ -1,8 +1,8 @@
 //! Reads from the status of a machine whether it is part of its cluster.
 
 use crate::{HasConditions as _, MachineExt as _};
-use ichor_crds::conditions::{HEALTHY, LOCKED_OUT, POWERED_OFF, READY, machine as reason, reclaim};
-use ichor_crds::{TalosMachine, node_name};
+use ichor_crds::conditions::{LOCKED_OUT, POWERED_OFF, READY, machine as reason, reclaim};
+use ichor_crds::{MachineHealth, TalosMachine, node_name};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 /// The stage of a machine without a configuration.
@@ -100,7 +100,12 @@ pub(crate) fn ready(machine: &TalosMachine) -> Option<&Condition> {
     machine.condition(READY)
 }
 
-/// Returns the condition `Healthy`. Without it, the health of the machine is not known.
-pub fn health(machine: &TalosMachine) -> Option<&Condition> {
-    machine.condition(HEALTHY)
+/// Returns the health at the last reading; `None` if it is not known.
+pub fn health(machine: &TalosMachine) -> Option<&MachineHealth> {
+    machine.status.as_ref()?.health.as_ref()
+}
+
+/// Whether the machine has passed its last health check.
+pub fn is_healthy(machine: &TalosMachine) -> bool {
+    health(machine).is_some_and(MachineHealth::is_healthy)
 }

@@ -12,9 +12,13 @@
 
 mod cluster;
 mod machine;
+#[cfg(test)]
+mod machine_tests;
 mod operation;
 #[cfg(test)]
 mod tests;
+
+pub use machine::{Inherited, InheritedEffects};
 
 use crate::{
     StatusFormat, TalosCluster, TalosClusterSpec, TalosClusterStatus, TalosMachine,

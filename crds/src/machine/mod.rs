@@ -1,12 +1,17 @@
 //! TalosMachine: a machine, named by its SMBIOS UUID.
 
+mod health;
 mod network;
 mod status;
 
+pub use health::{
+    ControllerFault, ControllerWarning, EXPLANATION_MAX, FailedChange, HealthState, MachineHealth,
+    ServersRecord, Verdict,
+};
 pub use network::{MachineAddressing, MachineNetwork, Route};
 pub use status::{
-    ImageRecord, InstallationRecord, RebootRecord, SettingsRecord, TalosMachineStatus,
-    TimeServersRecord, TrialRecord, TryRecord, UnprovenChange,
+    EncryptionRecord, ImageRecord, InstallationRecord, RebootRecord, SettingsRecord,
+    TalosMachineStatus, TrialRecord, TryRecord, UnprovenChange,
 };
 
 use crate::{DriftPolicy, LocalReference, MachineIdentity};

@@ -1,6 +1,7 @@
 //! The status of a TalosMachine.
 
-use crate::{Acceptance, BootImage, Hardware, RiskyChange};
+use super::{ControllerWarning, EXPLANATION_MAX, FailedChange, MachineHealth, ServersRecord};
+use crate::{Acceptance, BootImage, Hardware, Inherited, RiskyChange};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::KubeSchema;
 use serde::{Deserialize, Serialize};
@@ -33,13 +34,16 @@ pub struct TalosMachineStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub node_name: Option<String>,
-    /// Time when Ichor first saw the machine run in its cluster. Absent if that was before Ichor 0.3.0.
+    /// Time when Ichor first saw the machine run in its cluster. Absent if that time is not known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub joined_at: Option<Time>,
     /// Machine stage as reported by Talos.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 32))]
     pub stage: Option<String>,
+    /// Health at the last reading, whatever change is pending.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub health: Option<MachineHealth>,
     /// Last observed boot ID.
     #[serde(default, rename = "bootID", skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
@@ -92,10 +96,13 @@ pub struct TalosMachineStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 128))]
     pub keys_hash: Option<String>,
-    /// For a control plane: the cluster endpoint and the pod network in its configuration. A new machine gets different values only if the TalosCluster's spec.accept lists them. Further entries are hashes of the settings for the encryption of Secrets and for token issuers, which a new control plane must match.
+    /// For a control plane: the cluster endpoint and the pod network in its configuration. A new machine gets different values only if the TalosCluster's spec.accept lists them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 8))]
     pub cluster_settings: Vec<Acceptance>,
+    /// For a control plane: settings that a new control plane must match.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub encryption: Option<Box<EncryptionRecord>>,
     /// For a control plane of a cluster in which Talos installs no CNI: whether its Node has ever been ready, which shows that you have installed a CNI. Until then, Ichor does not require the cluster's Nodes to be ready.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod_network_seen: Option<bool>,
@@ -136,14 +143,76 @@ pub struct TalosMachineStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 128))]
     pub rebooted_by_change: Option<String>,
-    /// Results of the checks of the time servers around a change of the time settings. Ichor removes this field when the machine has stayed healthy with the change, or with its correction.
+    /// Outcome of a failed change, until the machine has stayed healthy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub time_servers: Option<TimeServersRecord>,
+    pub failed_change: Option<Box<FailedChange>>,
+    /// Controllers of Talos that a change has broken.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64), inner(length(max = 128)))]
+    pub failed_controllers: Vec<String>,
+    /// Checks of the name servers around a change of them.
+    #[serde(default, skip_serializing_if = "ServersRecord::is_empty")]
+    pub name_servers: ServersRecord,
+    /// Checks of the time servers around a change of them.
+    #[serde(default, skip_serializing_if = "ServersRecord::is_empty")]
+    pub time_servers: ServersRecord,
+    /// Fault of Talos's controllers for which no change is blamed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub controller_warning: Option<Box<ControllerWarning>>,
+    /// Why the machine must not boot its staged change.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = EXPLANATION_MAX))]
+    pub unsafe_to_reboot: Option<String>,
+    /// Error of an installer that may have written to the disk on this boot.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = EXPLANATION_MAX))]
+    pub installer_error: Option<String>,
+    /// Waits that began before Ichor was upgraded.
+    #[serde(default, skip_serializing_if = "Inherited::is_empty")]
+    pub inherited: Inherited,
     /// Conditions. "Healthy" is true while the machine works, and "Ready" if it also runs its declared configuration.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 32))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
+}
+
+impl TalosMachineStatus {
+    /// Whether the status has any record of a change that is staged, tried, unproven or failed.
+    pub fn has_open_change(&self) -> bool {
+        self.unproven_change.is_some()
+            || self.failed_change.is_some()
+            || self.network_try.is_some()
+            || self.reboot.is_some()
+    }
+}
+
+/// How the API server of a control plane encrypts objects, and which tokens it accepts.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct EncryptionRecord {
+    /// Hashes of the encryption keys, in their order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = EncryptionRecord::ITEMS_MAX), inner(length(max = 64)))]
+    pub keys: Vec<String>,
+    /// Encrypted resources.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = EncryptionRecord::ITEMS_MAX), inner(length(max = EncryptionRecord::RESOURCE_MAX)))]
+    pub resources: Vec<String>,
+    /// Whether the API server also reads unencrypted objects.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub identity: Option<bool>,
+    /// Hash of the issuers of service account tokens, unless they are the default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 64))]
+    pub issuers: Option<String>,
+}
+
+impl EncryptionRecord {
+    /// Maximum number of keys, and of resources.
+    pub const ITEMS_MAX: usize = 1024;
+    /// Maximum length of a resource. Kubernetes has none that is longer.
+    pub const RESOURCE_MAX: usize = 512;
 }
 
 /// Names of settings in the configuration that a machine runs. Their values may be secret.
@@ -154,7 +223,7 @@ pub struct SettingsRecord {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64), inner(length(max = 256)))]
     pub unknown: Vec<String>,
-    /// Settings on the machine that an earlier version of Ichor did not know. Ichor removes such a setting only if the TalosCluster's spec.accept allows it. The list is cleared when the machine runs its declared configuration.
+    /// Settings on the machine that Ichor has only learned since it kept them. Ichor removes such a setting only if the TalosCluster's spec.accept allows it. The list is cleared when the machine runs its declared configuration.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64), inner(length(max = 256)))]
     pub formerly_unknown: Vec<String>,
@@ -195,18 +264,6 @@ pub struct TrialRecord {
     /// Whether the configuration change being tested may repair a control plane that is down. Such control planes get the change without waiting for each other.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub repairs: Option<bool>,
-}
-
-/// Record of the checks of a machine's time servers around a change of them.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct TimeServersRecord {
-    /// Whether all time servers were silent before the change. Silent servers fail the change only if this is false.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub silent_before: Option<bool>,
-    /// Whether all time servers have stopped responding with the change. The machine is then unhealthy until one responds.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub lost: Option<bool>,
 }
 
 /// Record of a configuration that is sent in Talos's mode "try".

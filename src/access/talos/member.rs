@@ -156,7 +156,8 @@ fn control_plane_settings(config: &Config) -> ControlPlaneSettings {
         .into_iter()
         .take(VIPS_MAX);
     ControlPlaneSettings {
-        cluster_settings: [cluster_settings(config), encryption::report(config)].concat(),
+        cluster_settings: cluster_settings(config),
+        encryption: encryption::report(config),
         virtual_addresses: vips.map(|it| it.to_string()).collect(),
         api_server_port: network::api_server_port(config),
         etcd_quota: quota(config),

@@ -27,9 +27,9 @@ use crate::actions::text::rows::{Row, paragraph, row, visible};
 use ichor_core::common::text::without_repetition;
 use ichor_core::overview::{Assessment, Level, Standing, Step};
 use ichor_crds::conditions::{
-    CHANGE_ASSESSED, CHANGE_FAILED, CILIUM, DEAD_ETCD_MEMBERS, DISK_PRESSURE, FAILED_CHECKS,
-    FAILED_PATCHES, HAD_NO_NAME_SERVER, HEALTHY, LOCKED_OUT, MAINS_POWER, NEEDS_REBOOT, PAUSED,
-    POWERED_OFF, READY, RECONCILING, REMOVAL, STALLED,
+    CHANGE_FAILED, CILIUM, DEAD_ETCD_MEMBERS, DISK_PRESSURE, FAILED_CHECKS, FAILED_PATCHES,
+    HEALTHY, LOCKED_OUT, MAINS_POWER, NEEDS_REBOOT, PAUSED, POWERED_OFF, READY, RECONCILING,
+    REMOVAL, STALLED,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
@@ -115,8 +115,8 @@ fn other_conditions(
             CILIUM => "cilium",
             MAINS_POWER => "power",
             // These are for programs, or are part of another row.
-            CHANGE_ASSESSED | DEAD_ETCD_MEMBERS | DISK_PRESSURE | FAILED_CHECKS
-            | FAILED_PATCHES | HAD_NO_NAME_SERVER | HEALTHY | LOCKED_OUT | POWERED_OFF => {
+            DEAD_ETCD_MEMBERS | DISK_PRESSURE | FAILED_CHECKS | FAILED_PATCHES | HEALTHY
+            | LOCKED_OUT | POWERED_OFF => {
                 return None;
             }
             _ if condition.status != "True" => return None,

@@ -9,7 +9,7 @@ use ichor_core::Parsed;
 use ichor_core::cluster::skew::kubernetes_releases;
 use ichor_core::config::image::{Schematic, shared_schematic};
 use ichor_core::config::patch_text::contract_of;
-use ichor_core::last_change::LastChange;
+use ichor_core::last_change::failed_controllers;
 use ichor_core::overview::Appointment;
 use ichor_crds::{BootImage, HardwareDisk, HardwareLink, TalosCluster, TalosMachine};
 use kube::ResourceExt as _;
@@ -83,7 +83,7 @@ pub fn machine(machine: &TalosMachine) -> api::MachineDetails {
         image: boot_image.map(image).into(),
         disks: hardware.disks.iter().map(disk).collect(),
         links: hardware.links.iter().map(link).collect(),
-        failed_controllers: escape_all(&LastChange::of(machine).checks.into_failed().controllers),
+        failed_controllers: escape_all(failed_controllers(machine)),
         labels: labels(machine).collect(),
         upgrade_hold: text(machine.spec.upgrade_hold.as_ref()),
         unknown_settings: escape_all(

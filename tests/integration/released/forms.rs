@@ -22,7 +22,7 @@ const FORMS: &[(&str, &str, &str, &str)] = &[
     ("unsafe", "TalosMachine", "status.conditions.FailedChecks.message", "k8s.KubeletSpecController"),
     ("unsafe", "TalosMachine", "status.conditions.UnsafeToReboot.status", "True"),
     ("unbootable", "TalosMachine", "status.conditions.InstallerFailed.status", "True"),
-    // Of the messages in `core/src/common/earlier.rs`, release 0.11.0 writes only these two.
+    // Of the messages that the migration reads, release 0.11.0 writes only these two.
     ("unbootable", "TalosMachine", "status.conditions.Ready.message", "The disk may not boot"),
     ("withdrawn", "TalosOperation", "status.conditions.Complete.message", "the upgrade has stopped, because the TalosCluster no longer asks for it"),
     // Later releases refuse a request that adds one of these.

@@ -4,8 +4,8 @@ use super::site::Site;
 use super::stored::Cluster;
 use anyhow::{Context as _, Result, ensure};
 use ichor_crds::conditions::{
-    CHANGE_FAILED, CONTROLLER_WARNING, DISK_PRESSURE, HAD_NO_NAME_SERVER, INSTALLER_FAILED,
-    POWERED_OFF, UNSAFE_TO_REBOOT,
+    CHANGE_FAILED, CONTROLLER_WARNING, DISK_PRESSURE, INSTALLER_FAILED, POWERED_OFF,
+    UNSAFE_TO_REBOOT,
 };
 use ichor_ground::{ensure_eq, eventually};
 use ichor_simulator::NodeHandle;
@@ -13,10 +13,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 /// The conditions that must outlast an upgrade of Ichor for as long as their cause does.
-const LASTING: [&str; 6] = [
+const LASTING: [&str; 5] = [
     CONTROLLER_WARNING,
     DISK_PRESSURE,
-    HAD_NO_NAME_SERVER,
     INSTALLER_FAILED,
     POWERED_OFF,
     UNSAFE_TO_REBOOT,

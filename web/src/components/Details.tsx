@@ -154,16 +154,13 @@ export function List<T extends { name: string }>({ label, rows, columns }: ListP
 
 /**
  * Condition types that are not meant for users. Reconciling and Stalled repeat Ready for other
- * tools, and the rest only store data for the controller.
+ * tools, and the rest repeat ChangeFailed.
  */
 const HIDDEN_CONDITIONS = [
-  "ChangeInherited",
   "Reconciling",
   "Stalled",
-  "ChangeAssessed",
   "FailedChecks",
   "FailedPatches",
-  "HadNoNameServer",
 ];
 
 /**

@@ -9,12 +9,16 @@
 
 use super::servers;
 use super::suspicion::{is_accepted, is_own_reading, runs_unproven};
-use crate::last_change::{Checks, ControllerWarning, FailedChecks, LastChange, ServerKind, Stated};
+use crate::last_change::{self, ServerKind, controller_warning, has_failed_check};
 use crate::machines::{ControllerLog, Facts, Reading};
 use crate::talos::controllers::{self, Failed, Part, Purpose};
 use crate::talos::membership::health;
-use ichor_crds::conditions::controller as reason;
-use ichor_crds::{TalosMachine, TalosMachineStatus};
+use ichor_crds::text::bounded;
+use ichor_crds::{
+    ControllerFault, ControllerWarning, EXPLANATION_MAX, ServersRecord, TalosMachine,
+    TalosMachineStatus,
+};
+use std::collections::BTreeSet;
 
 /// What the defects of a machine mean for its trial.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,9 +38,7 @@ pub(crate) enum Usability {
 /// Whether the log of Talos's controllers must be read. That is only the case while a change is
 /// unproven or the status reports a fault, so a machine at rest causes no extra call.
 pub fn needs_controller_log(facts: &Facts) -> bool {
-    let checks = LastChange::of(&facts.machine).checks;
-    is_own_reading(facts)
-        && (runs_unproven(facts) || checks.failed.is_some() || checks.controller_warning.is_some())
+    is_own_reading(facts) && (runs_unproven(facts) || has_failed_check(&facts.machine))
 }
 
 /// Adds the defects to the health of the machine. Call this after the controllers' log and the
@@ -92,45 +94,43 @@ pub(crate) fn may_keep_old_pods(facts: &Facts) -> bool {
 
 /// Describes what Ichor's changes have broken, even if it works again.
 pub(super) fn describe_earlier(machine: &TalosMachine) -> Option<String> {
-    let names = Vec::from_iter(stored_defects(machine).controllers);
+    let names = last_change::failed_controllers(machine);
     if !names.is_empty() {
-        return Some(controllers::describe_earlier(&names, machine));
+        return Some(controllers::describe_earlier(names, machine));
     }
-    servers::describe_earlier(&LastChange::of(machine).checks)
+    servers::describe_earlier(machine)
 }
 
 /// Whether the status says that the next boot of a machine may fail.
 pub fn is_known_not_to_boot(machine: &TalosMachine) -> bool {
-    let checks = LastChange::of(machine).checks;
-    let is_warned = checks
-        .controller_warning
-        .as_ref()
-        .is_some_and(|warning| warning.value().breaks_next_boot());
-    let is_unhealthy = health(machine).is_some_and(|healthy| healthy.status != "True");
-    let is_broken =
-        checks.has_lost(ServerKind::Time) || !checks.into_failed().controllers.is_empty();
+    let is_warned = controller_warning(machine)
+        .is_some_and(|warning| warning.reason == ControllerFault::BreaksNextBoot);
+    let is_unhealthy = health(machine).is_some_and(|health| !health.is_healthy());
+    let is_broken = ServerKind::Time.is_lost_on(machine)
+        || !last_change::failed_controllers(machine).is_empty();
     is_warned || (is_unhealthy && is_broken)
 }
 
 /// Writes the results of the checks after a reading. `status` must already contain the verdict on
 /// the change, which decides whether earlier defects are kept.
 pub(crate) fn write_defects(status: &mut TalosMachineStatus, facts: &Facts) {
-    LastChange::edit(status, |last| {
-        if facts.waiting().is_some() {
-            last.checks = Checks::default();
-            return;
-        }
-        if !is_own_reading(facts) {
-            return;
-        }
-        let is_change_unsettled = last.has_verdict() || last.unproven().is_some();
-        store_defects(&mut last.checks, facts, is_change_unsettled);
-        if !is_change_unsettled {
-            last.checks.had_no_name_server = None;
-            last.checks.time_servers.silent_before = None;
-        }
-        update_warning(&mut last.checks, facts);
-    });
+    if facts.waiting().is_some() {
+        status.failed_controllers.clear();
+        status.name_servers = ServersRecord::default();
+        status.time_servers = ServersRecord::default();
+        status.controller_warning = None;
+        return;
+    }
+    if !is_own_reading(facts) {
+        return;
+    }
+    let is_change_unsettled = status.failed_change.is_some() || status.unproven_change.is_some();
+    store_defects(status, facts, is_change_unsettled);
+    if !is_change_unsettled {
+        status.name_servers.silent_before = None;
+        status.time_servers.silent_before = None;
+    }
+    update_warning(status, facts);
 }
 
 /// Records the state of the checks before a change is sent, so that its verdict can tell old faults
@@ -140,39 +140,40 @@ pub(super) fn write_baseline(
     facts: &Facts,
     follows_failure: bool,
 ) {
-    LastChange::edit(status, |last| {
-        store_defects(&mut last.checks, facts, follows_failure);
-        servers::write_baseline(&mut last.checks, facts);
-    });
+    store_defects(status, facts, follows_failure);
+    servers::write_baseline(status, facts);
 }
 
 /// Stores the defects of the machine. The remembered defects stay if `keeps_earlier` is set, or if
 /// the machine still has any defect.
-fn store_defects(checks: &mut Checks, facts: &Facts, keeps_earlier: bool) {
-    let earlier = if keeps_earlier || usability(facts) != Usability::Usable {
-        LastChange::of(&facts.machine).checks
-    } else {
-        Checks::default()
-    };
-    let [lost_names, lost_time] = [ServerKind::Name, ServerKind::Time]
-        .map(|kind| earlier.has_lost(kind) || servers::has_lost(facts, kind));
-    let mut failed = earlier.into_failed();
-    let blamed = blamed_controllers(facts);
-    failed
-        .controllers
-        .extend(blamed.iter().map(|controller| controller.name.to_owned()));
-    failed.name_servers = lost_names;
-    checks.failed = (failed != FailedChecks::default()).then(|| Stated::new(failed, facts.stamp()));
-    checks.time_servers.lost = lost_time.then_some(true);
+fn store_defects(status: &mut TalosMachineStatus, facts: &Facts, keeps_earlier: bool) {
+    let keeps_earlier = keeps_earlier || usability(facts) != Usability::Usable;
+    for kind in ServerKind::ALL {
+        let is_lost =
+            (keeps_earlier && kind.is_lost_on(&facts.machine)) || servers::has_lost(facts, kind);
+        kind.record_in(status).lost = is_lost.then_some(true);
+    }
+    let mut names: BTreeSet<String> = blamed_controllers(facts)
+        .iter()
+        .map(|controller| controller.name.to_owned())
+        .collect();
+    if keeps_earlier {
+        names.extend(
+            last_change::failed_controllers(&facts.machine)
+                .iter()
+                .cloned(),
+        );
+    }
+    status.failed_controllers = Vec::from_iter(names);
 }
 
 /// Sets or removes the warning about failing controllers that are not blamed on a change.
-fn update_warning(checks: &mut Checks, facts: &Facts) {
+fn update_warning(status: &mut TalosMachineStatus, facts: &Facts) {
     let warning = match &facts.checks.controller_log {
         ControllerLog::NotNeeded => return,
-        ControllerLog::Unreadable if checks.controller_warning.is_some() => return,
+        ControllerLog::Unreadable if status.controller_warning.is_some() => return,
         ControllerLog::Unreadable => Some(ControllerWarning {
-            reason: reason::LOG_NOT_READ.to_owned(),
+            reason: ControllerFault::LogNotRead,
             message: "Ichor cannot read Talos's log controller-runtime, so it does not know whether Talos can use the last change".to_owned(),
         }),
         ControllerLog::Read(failed) => {
@@ -181,18 +182,18 @@ fn update_warning(checks: &mut Checks, facts: &Facts) {
             // with the current configuration, or one from before that configuration.
             let mut others = failed.clone();
             others.retain(|other| !blamed.contains(other) && (other.is_current || other.is_older));
-            let why = if others.iter().any(Failed::breaks_boot) {
-                reason::BREAKS_NEXT_BOOT
+            let reason = if others.iter().any(Failed::breaks_boot) {
+                ControllerFault::BreaksNextBoot
             } else {
-                reason::SETTING_NOT_APPLIED
+                ControllerFault::SettingNotApplied
             };
             (!others.is_empty()).then(|| ControllerWarning {
-                reason: why.to_owned(),
-                message: controllers::describe(&others, &facts.machine),
+                reason,
+                message: bounded(&controllers::describe(&others, &facts.machine), EXPLANATION_MAX),
             })
         }
     };
-    checks.controller_warning = warning.map(|warning| Stated::new(warning, facts.stamp()));
+    status.controller_warning = warning.map(Box::new);
 }
 
 /// Describes what the last change has broken on the machine; `None` if there is no defect.
@@ -216,9 +217,9 @@ fn blamed_controllers(facts: &Facts) -> Vec<Failed> {
         let began_with_change = runs_unproven(facts) && !failed.is_older;
         failed.breaks_boot()
             && (began_with_change
-                || stored_defects(&facts.machine)
-                    .controllers
-                    .contains(failed.name))
+                || last_change::failed_controllers(&facts.machine)
+                    .iter()
+                    .any(|name| name == failed.name))
     };
     if is_accepted(facts) {
         return Vec::new();
@@ -234,7 +235,7 @@ fn blamed_controllers(facts: &Facts) -> Vec<Failed> {
 fn is_recovery_unread(facts: &Facts) -> bool {
     facts.checks.controller_log == ControllerLog::Unreadable
         && !is_accepted(facts)
-        && !stored_defects(&facts.machine).controllers.is_empty()
+        && !last_change::failed_controllers(&facts.machine).is_empty()
 }
 
 fn failed_controllers(facts: &Facts) -> impl Iterator<Item = &Failed> {
@@ -242,9 +243,4 @@ fn failed_controllers(facts: &Facts) -> impl Iterator<Item = &Failed> {
         ControllerLog::Read(failed) => failed.iter(),
         ControllerLog::NotNeeded | ControllerLog::Unreadable => [].iter(),
     }
-}
-
-/// Returns the defects that the machine's status remembers.
-fn stored_defects(machine: &TalosMachine) -> FailedChecks {
-    LastChange::of(machine).checks.into_failed()
 }

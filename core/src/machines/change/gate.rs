@@ -13,19 +13,20 @@ use super::tries::{running_hash, try_again_of_try};
 use super::verdict::{has_staged_edit, is_broken, judged_state};
 use crate::MachineExt as _;
 use crate::config::configuration::{Rendered, Update};
+use crate::earlier::change::{inherited_trial, is_staged_on, may_have_inherited_change};
 use crate::last_change::{
-    ChangeState, Content, Failure, LastChange, Release, Stated, failed_patches, has_failed_try,
-    inherited_trial, is_staged_on, may_have_inherited_change, staged_hash, try_record,
-    unproven_content,
+    ChangeState, Content, Failure, LastChange, Release, failed_patches, has_failed_try,
+    staged_hash, try_record, unproven_content, unsafe_to_reboot,
 };
 use crate::machines::hold::Hold;
 use crate::machines::testing::{OpenTest, Phase};
 use crate::machines::{Comparison, Facts, Settings};
 use crate::talos::membership::{
-    health, is_configured, is_powered_off, is_ready, is_running, is_silent,
+    is_configured, is_healthy, is_powered_off, is_ready, is_running, is_silent,
 };
 use ichor_crds::conditions::machine as reason;
-use ichor_crds::{RiskyChange, TalosMachine, TalosMachineStatus};
+use ichor_crds::text::bounded;
+use ichor_crds::{EXPLANATION_MAX, RiskyChange, TalosMachine, TalosMachineStatus};
 use ichor_machineconfig::Effect;
 
 /// How a machine would get a configuration.
@@ -95,7 +96,7 @@ pub(crate) fn update_hold(
         && unproven_content(&facts.machine)
             .is_some_and(|failed| would_resend(&failed, update) || runs_no_part(&failed, update));
     // A single failed read can make a machine look broken, so its status must say so, too.
-    let was_healthy = health(&facts.machine).is_some_and(|healthy| healthy.status == "True");
+    let was_healthy = is_healthy(&facts.machine);
     (was_repaired || was_healthy || has_lost_staged(facts) || !is_broken(facts)).then_some(hold)
 }
 
@@ -226,7 +227,7 @@ fn cannot_try_again(other: &TalosMachine, facts: &Facts) -> bool {
 }
 
 /// Returns why an operation must not reboot a machine: it has staged a failed change, or its status
-/// has the condition `UnsafeToReboot`.
+/// has `unsafeToReboot`.
 pub fn boot_blocker<'a>(
     machine: &TalosMachine,
     others: impl IntoIterator<Item = &'a TalosMachine>,
@@ -240,7 +241,7 @@ pub fn boot_blocker<'a>(
     }
     Some(Blocker {
         reason: reason::CLUSTER_TRANSITIONING,
-        cause: last.unsafe_to_reboot?.value().clone(),
+        cause: unsafe_to_reboot(machine)?.to_owned(),
         consent: try_again(machine),
     })
 }
@@ -256,11 +257,11 @@ pub(crate) fn has_staged_outdated_failure(facts: &Facts, update: &Update) -> boo
             .is_some_and(|staged| !staged.is_fully_in(&update.rendered))
 }
 
-/// Sets or removes the condition `UnsafeToReboot`, which marks a machine that has staged a failed
+/// Sets or removes `status.unsafeToReboot`, which marks a machine that has staged a failed
 /// change.
 ///
 /// After a revert, the machine on which the change failed forgets it at once. This machine may
-/// still have it staged, for a few seconds or for as long as it is paused. Without the condition, a
+/// still have it staged, for a few seconds or for as long as it is paused. Without the field, a
 /// held upgrade would continue in that gap, and boot the failed change.
 pub(crate) fn write_boot_safety(
     status: &mut TalosMachineStatus,
@@ -276,11 +277,10 @@ pub(crate) fn write_boot_safety(
             unsettled_others(facts),
         )
     {
-        let cause = Stated::new(blocker.cause, facts.stamp());
-        LastChange::edit(status, |last| last.unsafe_to_reboot = Some(cause));
+        status.unsafe_to_reboot = Some(bounded(&blocker.cause, EXPLANATION_MAX));
         return;
     }
-    // The condition ends when the staged change is gone, or is what the objects declare now.
+    // The mark ends when the staged change is gone, or is what the objects declare now.
     let is_replaced_or_wanted = match facts.upkeep.as_ref().map(|upkeep| &upkeep.comparison) {
         Some(Comparison::Unchanged) => true,
         Some(Comparison::Update(update)) => {
@@ -294,7 +294,7 @@ pub(crate) fn write_boot_safety(
         }
     };
     if is_replaced_or_wanted {
-        LastChange::edit(status, |last| last.unsafe_to_reboot = None);
+        status.unsafe_to_reboot = None;
     }
 }
 
@@ -405,15 +405,15 @@ fn unconfirmed_try_blocker(
     })
 }
 
-/// Blocks an update whose trial has failed on `other` under Ichor 0.4.0 or earlier. Those releases
-/// recorded no parts, so only an update with exactly the same ID is held.
+/// Blocks an update whose inherited trial has failed on `other`. Such a trial has
+/// no parts, so only an update with exactly the same ID is held.
 fn inherited_trial_blocker(delivery: &Delivery<'_>, other: &TalosMachine) -> Option<Blocker> {
     let (Delivery::Update(update, objects), Some(recorded)) =
         (delivery, failed_inherited_trial(other))
     else {
         return None;
     };
-    (recorded == update.legacy_id(objects)).then(|| Blocker {
+    (recorded == update.hash_of_differences(objects)).then(|| Blocker {
         reason: reason::CLUSTER_TRANSITIONING,
         cause: format!(
             "machine {} has not been ready since it got the same change",
@@ -423,7 +423,7 @@ fn inherited_trial_blocker(delivery: &Delivery<'_>, other: &TalosMachine) -> Opt
     })
 }
 
-/// Returns the ID of the change in a trial that Ichor 0.4.0 or earlier began. Returns `None` once
+/// Returns the ID of the change in an inherited trial. Returns `None` once
 /// the machine is ready, or a person has accepted the change.
 fn failed_inherited_trial(machine: &TalosMachine) -> Option<&str> {
     let change = inherited_trial(machine)?;

@@ -17,13 +17,13 @@ use super::contact::{Arrival, Contact};
 use super::observation::{Awaited, Compared, Observation};
 use super::text::describe_failure;
 use crate::config::configuration::Update;
-use crate::last_change::{
-    ChangeState, Failure, LastChange, Record, Release, Stated, Unproven, Verdict,
-};
+use crate::last_change::{ChangeState, Failure, LastChange, Record, Release, Unproven};
 use crate::machines::Trial;
+use ichor_crds::text::bounded;
+use ichor_crds::{EXPLANATION_MAX, FailedChange, Verdict};
 use std::time::Duration;
 
-/// Maximum number of patches in the condition `FailedPatches`.
+/// Maximum number of patches in `status.failedChange`.
 const PATCHES_MAX: usize = 32;
 
 /// What a reading does to a change. A transition may lead to the state that the change has already.
@@ -131,13 +131,11 @@ fn choose_transition(
     // Whether the objects still have the change; `None` if they were not rendered.
     let is_declared = || {
         let declared = seen.declared?;
-        Some(
-            if last.record.verdict() == Some(&Verdict::CorrectedInPart) {
-                change.content.is_fully_in(declared)
-            } else {
-                change.content.is_partly_in(declared)
-            },
-        )
+        Some(if last.record.verdict() == Some(Verdict::CorrectedInPart) {
+            change.content.is_fully_in(declared)
+        } else {
+            change.content.is_partly_in(declared)
+        })
     };
     let keeps_state = match state {
         // A try is judged only after its confirmation or its deadline.
@@ -283,7 +281,7 @@ fn find_failure(
         Trial::Failed if fails_own_trial => true,
         Trial::Watched(_) => false,
         Trial::Failed | Trial::Passed => {
-            let recorded_at = change.recorded_at.unwrap_or(seen.stamp.now);
+            let recorded_at = change.recorded_at.unwrap_or(seen.now);
             let has_lasted = seen.time_since(seen.unhealthy_since.max(recorded_at)) >= settle;
             (has_lasted || is_powered_off_sick(change, seen)) && !is_return_awaited(last, seen)
         }
@@ -358,8 +356,7 @@ fn record_for_state(
     seen: &Observation<'_>,
     trial: Trial,
 ) -> Record {
-    let mut patches: Vec<String> = Vec::new();
-    let verdict = match state {
+    let failed = match state {
         ChangeState::Settled => return Record::default(),
         ChangeState::Unanswered
         | ChangeState::Trying
@@ -367,36 +364,39 @@ fn record_for_state(
         | ChangeState::Settling => {
             // The gate holds a correction by this verdict, so one healthy reading must not end it.
             // If the call was lost, the trial is yet to come.
-            let is_on_trial = last.record.verdict() == Some(&Verdict::Retrying)
+            let is_on_trial = last.record.verdict() == Some(Verdict::Retrying)
                 && (matches!(trial, Trial::Watched(_)) || state == ChangeState::Unanswered)
                 && !last.was_staged();
             let is_still_down = last.has_verdict() && is_down(&seen.contact, trial);
-            (is_on_trial || is_still_down).then_some(Verdict::Retrying)
+            (is_on_trial || is_still_down).then(|| Verdict::Retrying.into())
         }
         ChangeState::Failed(failure) => {
             let known = seen.patches.unwrap_or(last.record.failed_patches());
-            patches.extend(known.iter().take(PATCHES_MAX).cloned());
+            let patches: Vec<String> = known.iter().take(PATCHES_MAX).cloned().collect();
             let message =
                 describe_failure(failure, last, &patches, seen.declared, seen.cause(failure));
-            Some(Verdict::Failed { failure, message })
+            Some(FailedChange {
+                verdict: failure.into(),
+                patches,
+                message: Some(bounded(&message, EXPLANATION_MAX)),
+            })
         }
         // Keep the verdict `CorrectedInPart`. Under the verdict `Corrected`, the parts that the
         // objects still have would bring the hold back.
         ChangeState::Released(Release::Corrected)
-            if last.record.verdict() == Some(&Verdict::CorrectedInPart)
+            if last.record.verdict() == Some(Verdict::CorrectedInPart)
                 && last.unproven().is_some() =>
         {
             return last.record.clone();
         }
-        ChangeState::Released(Release::Corrected) => Some(Verdict::Corrected),
-        ChangeState::Released(Release::Accepted) => Some(Verdict::Accepted),
+        ChangeState::Released(Release::Corrected) => Some(Verdict::Corrected.into()),
+        ChangeState::Released(Release::Accepted) => Some(Verdict::Accepted.into()),
     };
     Record {
         change: last
             .unproven()
             .map(|change| change_for_state(state, change, seen, trial)),
-        verdict: verdict.map(|verdict| Stated::new(verdict, seen.stamp)),
-        patches: (!patches.is_empty()).then(|| Stated::new(patches, seen.stamp)),
+        failed,
     }
 }
 

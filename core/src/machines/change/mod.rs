@@ -1,5 +1,5 @@
 //! Decides what has become of a machine's last change, and which machines that change may reach
-//! [one-gate]. Read `docs/development/changes.md` first. `crate::last_change` has the stored form.
+//! [one-gate]. Read `docs/development/changes.md` first. `crate::last_change` reads the status.
 //!
 //! Two pure functions alter the record of a change: `judge` after each reading, and `send::on_send`
 //! around each call. They decide from an `observation` and its `contact`, and share the questions

@@ -9,7 +9,7 @@ use super::tries::running_hash;
 use crate::MachineExt as _;
 use crate::common::time::elapsed;
 use crate::config::configuration::{Rendered, Update};
-use crate::last_change::{Failure, Stamp};
+use crate::last_change::Failure;
 use crate::machines::{Comparison, Facts};
 use crate::talos::membership::{health, is_powered_off};
 use ichor_machineconfig::Effect;
@@ -20,7 +20,7 @@ use std::time::Duration;
 #[derive(Debug)]
 #[allow(clippy::struct_excessive_bools, reason = "they are independent")]
 pub(super) struct Observation<'a> {
-    pub(super) stamp: Stamp,
+    pub(super) now: Timestamp,
     pub(super) contact: Contact<'a>,
     /// Since when the status has shown the machine as healthy; now, if it does not.
     pub(super) healthy_since: Timestamp,
@@ -108,10 +108,10 @@ impl<'a> Observation<'a> {
         let is_left_off = contact == Contact::PoweredOff
             || (contact == Contact::Silent && facts.requests.was_powered_off);
         Self {
-            stamp: facts.stamp(),
+            now: facts.now,
             contact,
-            healthy_since: health_since(facts, "True"),
-            unhealthy_since: health_since(facts, "False"),
+            healthy_since: health_since(facts, true),
+            unhealthy_since: health_since(facts, false),
             awaited,
             is_stopping: facts.requests.is_awaited && facts.requests.was_told_to_stop,
             awaits_controller: defects::usability(facts) == defects::Usability::Undecided,
@@ -151,16 +151,16 @@ impl<'a> Observation<'a> {
     }
 
     pub(super) fn time_since(&self, start: Timestamp) -> Duration {
-        elapsed(start, self.stamp.now)
+        elapsed(start, self.now)
     }
 }
 
-/// Returns since when the condition `Healthy` has had this status. Returns the current time if the
-/// condition has another status, or if the machine was powered off.
-fn health_since(facts: &Facts, status: &str) -> Timestamp {
+/// Returns since when the status has shown the machine as healthy, or as not healthy. Returns the
+/// current time if it shows the opposite, or if the machine was powered off.
+fn health_since(facts: &Facts, is_healthy: bool) -> Timestamp {
     match health(&facts.machine) {
-        Some(healthy) if healthy.status == status && !is_powered_off(&facts.machine) => {
-            healthy.last_transition_time.0
+        Some(health) if health.is_healthy() == is_healthy && !is_powered_off(&facts.machine) => {
+            health.since.0
         }
         Some(_) | None => facts.now,
     }

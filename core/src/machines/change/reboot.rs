@@ -1,19 +1,16 @@
 //! Maintains `status.reboot`, which records the configuration that a machine has staged, and the
 //! progress of the operation that reboots the machine into it.
 //!
-//! Ichor 0.3.0 and earlier rebooted machines without an operation. A record that such a release
-//! left behind is called an inherited reboot. It keeps other machines waiting until the machine is
-//! back.
+//! An inherited reboot is a stored one that has no operation. It keeps other machines waiting until
+//! the machine is back.
 
 use super::tries::running_hash;
 use crate::cluster::disruption::Transition;
 use crate::config::configuration::Update;
-use crate::last_change::{
-    LastChange, has_inherited_reboot, is_active, may_have_inherited_reboot, reboot_record,
-    staged_hash,
-};
+use crate::earlier::change::{has_inherited_reboot, may_have_inherited_reboot};
+use crate::last_change::{is_active, reboot_record, staged_hash};
 use crate::machines::{Facts, RebootProgress, Settings, Trial};
-use ichor_crds::{RebootRecord, TalosMachine};
+use ichor_crds::{RebootRecord, TalosMachine, TalosMachineStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::Value;
@@ -87,8 +84,8 @@ pub(crate) fn awaits_inherited_reboot(facts: &Facts, settings: &Settings) -> boo
 ///
 /// This always clears `automatic`, which lets the reboot policy reboot the machine. A reconcile
 /// that finds the change still staged and due sets it again afterwards.
-pub(crate) fn note_progress(last: &mut LastChange, facts: &Facts, settings: &Settings) {
-    let Some(record) = &mut last.reboot else {
+pub(crate) fn note_progress(status: &mut TalosMachineStatus, facts: &Facts, settings: &Settings) {
+    let Some(record) = &mut status.reboot else {
         return;
     };
     record.automatic = None;
@@ -109,16 +106,21 @@ pub(crate) fn note_progress(last: &mut LastChange, facts: &Facts, settings: &Set
         record.drain_started_at = None;
         record.cordoned = None;
         if has_rebooted(record, facts) {
-            last.reboot = None;
+            status.reboot = None;
         }
     }
 }
 
 /// Records the configuration for the next boot. `boot` is the ID of the boot on which Talos has
 /// accepted it, or `None` before the call.
-pub(crate) fn note_staged(last: &mut LastChange, facts: &Facts, hash: &str, boot: Option<String>) {
+pub(crate) fn note_staged(
+    status: &mut TalosMachineStatus,
+    facts: &Facts,
+    hash: &str,
+    boot: Option<String>,
+) {
     let change = staged_change(facts, hash);
-    let record = last.reboot.get_or_insert_default();
+    let record = status.reboot.get_or_insert_default();
     if record.recorded_at.is_none() || has_rebooted(record, facts) {
         record.boot_id = boot;
         record.recorded_at = None;
@@ -140,10 +142,11 @@ pub(crate) fn staged_change(facts: &Facts, hash: &str) -> Option<String> {
 }
 
 /// Records that no configuration is staged for the next boot.
-pub(crate) fn unstage(last: &mut LastChange) {
-    last.reboot
+pub(crate) fn unstage(status: &mut TalosMachineStatus) {
+    status
+        .reboot
         .take_if(|record| !is_active(record) && record.recorded_at.is_none());
-    if let Some(record) = &mut last.reboot {
+    if let Some(record) = &mut status.reboot {
         record.config_hash = None;
         record.change = None;
         record.automatic = None;
@@ -151,8 +154,8 @@ pub(crate) fn unstage(last: &mut LastChange) {
 }
 
 /// Keeps the reboot policy away from a machine that gets, or waits for, another change.
-pub(crate) fn postpone(last: &mut LastChange) {
-    if let Some(record) = &mut last.reboot {
+pub(crate) fn postpone(status: &mut TalosMachineStatus) {
+    if let Some(record) = &mut status.reboot {
         record.automatic = None;
     }
 }

@@ -7,7 +7,8 @@ use super::observation::Observation;
 use super::reboot::recorded_staged_hash;
 use super::send::{Call, Mode, Sent, on_send};
 use crate::config::configuration::Update;
-use crate::last_change::{ChangeState, LastChange, note_own_change};
+use crate::last_change::{ChangeState, LastChange};
+use crate::machines::status::conditions::derive_conditions;
 use crate::machines::{Facts, Settings};
 use ichor_crds::TalosMachineStatus;
 
@@ -26,7 +27,7 @@ pub(crate) fn record_reading(
     );
     #[cfg(test)]
     crate::machines::tests::transitions::note(judgement.transition);
-    LastChange::edit(status, |last| last.record = judgement.record);
+    judgement.record.store(status);
     let state = judgement.transition.state_after(stored.state());
     #[cfg(test)]
     crate::machines::tests::transitions::check_stored(state, status);
@@ -52,22 +53,19 @@ pub(crate) fn record_update(
     };
     for status in [&mut *accepted, &mut announced] {
         if is_newly_staged_or_tried {
-            note_own_change(status, facts.now);
+            status.inherited.change = None;
         }
         write_baseline(status, facts, sent.transition.follows_failure());
     }
-    let tried = LastChange::edit(accepted, |last| {
-        last.record = sent.after;
-        last.unsafe_to_reboot = None;
-        last.tried.clone()
-    });
-    LastChange::edit(&mut announced, |last| {
-        last.record = sent.before;
-        // The reading may have removed the record of an earlier failed try, so copy that removal.
-        // Next to the failed try, the new record would look undone, and the rollout would let the
-        // next machine go.
-        last.tried = tried;
-    });
+    sent.after.store(accepted);
+    accepted.unsafe_to_reboot = None;
+    sent.before.store(&mut announced);
+    // The reading may have removed the record of an earlier failed try, so copy that removal. Next
+    // to the failed try, the new record would look undone, and the rollout would let the next
+    // machine go.
+    announced.network_try.clone_from(&accepted.network_try);
+    derive_conditions(accepted, &facts.machine, facts.now);
+    derive_conditions(&mut announced, &facts.machine, facts.now);
     announced
 }
 
@@ -78,10 +76,9 @@ pub(crate) fn record_unstaging(
     settings: &Settings,
 ) {
     let sent = records_for_call(facts, Call::Unstage, settings);
-    LastChange::edit(status, |last| {
-        last.record = sent.after;
-        last.unsafe_to_reboot = None;
-    });
+    sent.after.store(status);
+    status.unsafe_to_reboot = None;
+    derive_conditions(status, &facts.machine, facts.now);
 }
 
 fn records_for_call(facts: &Facts, call: Call<'_>, settings: &Settings) -> Sent {

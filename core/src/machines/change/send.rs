@@ -1,5 +1,5 @@
 //! Decides how sending a configuration alters a machine's [`Record`]: its last change
-//! (`status.unprovenChange`), and the verdict on that change (the condition `ChangeFailed`).
+//! (`status.unprovenChange`), and the verdict on that change (`status.failedChange`).
 //!
 //! A call or its response may be lost. So each call has two records: one to store before the call,
 //! and one to store after Talos has accepted it.
@@ -10,8 +10,9 @@ use super::judge::judge;
 use super::observation::Observation;
 use crate::common::time::truncate_to_seconds;
 use crate::config::configuration::Update;
-use crate::last_change::{Content, Failure, LastChange, Record, Stated, Unproven, Verdict};
+use crate::last_change::{Content, Failure, LastChange, Record, Unproven};
 use crate::machines::Trial;
+use ichor_crds::{FailedChange, Verdict};
 use std::time::Duration;
 
 /// The configuration that a machine is about to get.
@@ -219,7 +220,7 @@ impl Sending<'_> {
         // gate keep them from machines that would not wait for the trial. It stays if the call has
         // to be repeated.
         let repeats_undone_part = (self.failure == Some(Failure::Undone)
-            || self.judged.verdict() == Some(&Verdict::Retrying))
+            || self.judged.verdict() == Some(Verdict::Retrying))
             && matches!(self.mode, Mode::Apply | Mode::TryNetwork)
             && self.earlier.is_newly_delivered_by(self.update);
         // The same goes for the try of a broken control plane, which replaces the verdict on its change.
@@ -339,9 +340,8 @@ impl Sending<'_> {
             transition,
             before: self.last.record.clone(),
             after: Record {
-                verdict: verdict
-                    .map(|verdict| Stated::with_new_transition(verdict, self.seen.stamp)),
-                ..Record::default()
+                change: None,
+                failed: verdict.map(FailedChange::from),
             },
         }
     }
@@ -354,18 +354,16 @@ impl Sending<'_> {
         verdict: Option<Verdict>,
     ) -> Sent {
         let change = self.change_after_response(content);
-        let verdict = verdict.map(|verdict| Stated::new(verdict, self.seen.stamp));
+        let failed = verdict.map(FailedChange::from);
         Sent {
             transition,
             before: Record {
                 change: Some(self.change_before_response(&change)),
-                verdict: verdict.clone(),
-                patches: None,
+                failed: failed.clone(),
             },
             after: Record {
                 change: Some(change),
-                verdict,
-                patches: None,
+                failed,
             },
         }
     }
@@ -374,7 +372,7 @@ impl Sending<'_> {
     fn change_after_response(&self, content: Content) -> Unproven {
         let mut change = Unproven {
             content,
-            recorded_at: Some(truncate_to_seconds(self.seen.stamp.now)),
+            recorded_at: Some(truncate_to_seconds(self.seen.now)),
             staged_on: None,
             replaces: None,
             is_undone: false,

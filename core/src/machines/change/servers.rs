@@ -6,9 +6,10 @@
 
 use super::suspicion::{is_accepted, is_own_reading, runs_unproven};
 use crate::common::text::{LINE_MAX, listed, shorten};
-use crate::last_change::{Checks, LastChange, ServerKind, Stated, unproven_content};
+use crate::last_change::{ServerKind, unproven_content};
 use crate::machines::{Facts, Servers};
 use crate::talos::time_sync;
+use ichor_crds::{TalosMachine, TalosMachineStatus};
 use ichor_machineconfig::{Concealed, Config};
 
 /// Path prefixes of the settings for name servers.
@@ -18,8 +19,7 @@ const NAME_SERVER_PATHS: [&str; 2] = ["machine.network.nameservers", "ResolverCo
 /// them, or because an earlier change has lost them.
 pub fn needs_server_check(facts: &Facts, kind: ServerKind) -> bool {
     is_own_reading(facts)
-        && ((were_changed(facts, kind) && runs_unproven(facts))
-            || LastChange::of(&facts.machine).checks.has_lost(kind))
+        && ((were_changed(facts, kind) && runs_unproven(facts)) || kind.is_lost_on(&facts.machine))
 }
 
 /// Whether the servers of a kind must be checked before the machine gets a change of them. The
@@ -55,10 +55,10 @@ pub(crate) fn may_lack_servers(facts: &Facts) -> bool {
 
 /// Whether a change of Ichor has left the machine without a responding server of a kind.
 pub(super) fn has_lost(facts: &Facts, kind: ServerKind) -> bool {
-    let stored = LastChange::of(&facts.machine).checks;
+    let was_lost = kind.is_lost_on(&facts.machine);
     let is_lost = match facts.checks.servers(kind) {
-        Servers::Silent => stored.has_lost(kind) || stored.may_have_had(kind),
-        Servers::Unreadable => stored.has_lost(kind),
+        Servers::Silent => was_lost || kind.may_have_worked_on(&facts.machine),
+        Servers::Unreadable => was_lost,
         Servers::NotNeeded | Servers::Responding => false,
     };
     is_lost && needs_server_check(facts, kind) && !is_accepted(facts)
@@ -72,14 +72,12 @@ pub(super) fn lost(facts: &Facts) -> Option<ServerKind> {
 }
 
 /// Records whether the servers respond before a change of them is sent.
-pub(super) fn write_baseline(checks: &mut Checks, facts: &Facts) {
-    let is_silent = |kind| facts.checks.servers(kind) == Servers::Silent;
-    if needs_server_baseline(facts, ServerKind::Name) {
-        checks.had_no_name_server =
-            is_silent(ServerKind::Name).then(|| Stated::new((), facts.stamp()));
-    }
-    if needs_server_baseline(facts, ServerKind::Time) {
-        checks.time_servers.silent_before = Some(is_silent(ServerKind::Time));
+pub(super) fn write_baseline(status: &mut TalosMachineStatus, facts: &Facts) {
+    for kind in ServerKind::ALL {
+        if needs_server_baseline(facts, kind) {
+            kind.record_in(status).silent_before =
+                Some(facts.checks.servers(kind) == Servers::Silent);
+        }
     }
 }
 
@@ -103,10 +101,10 @@ pub(super) fn describe(facts: &Facts, kind: ServerKind) -> String {
 }
 
 /// Describes a loss of servers that the status remembers.
-pub(super) fn describe_earlier(checks: &Checks) -> Option<String> {
+pub(super) fn describe_earlier(machine: &TalosMachine) -> Option<String> {
     let lost = ServerKind::ALL
         .into_iter()
-        .find(|kind| checks.has_lost(*kind))?;
+        .find(|kind| kind.is_lost_on(machine))?;
     let server = match lost {
         ServerKind::Name => "name server",
         ServerKind::Time => "time server",

@@ -6,6 +6,7 @@
 //! ask for an acceptance first [corrections-wait].
 
 use crate::config::configuration::Update;
+use crate::earlier::render::TALOS_KNOWN_WITHOUT_RECORD;
 use crate::machines::facts::{Facts, configures_machines};
 use ichor_crds::SettingsRecord;
 use ichor_crds::text::bounded;
@@ -16,9 +17,6 @@ use std::collections::BTreeSet;
 const LISTED_MAX: usize = 64;
 /// Maximum length of a path in the status.
 const PATH_MAX: usize = 256;
-/// The newest minor version of Talos that Ichor knew before it had `status.settings`. To those
-/// releases, the settings of later versions were unknown.
-const KNOWN_WITHOUT_RECORD: usize = 14;
 
 /// Returns the record for a machine that runs `config` and has no record yet.
 pub fn first_settings_record(config: &Config) -> SettingsRecord {
@@ -27,7 +25,7 @@ pub fn first_settings_record(config: &Config) -> SettingsRecord {
     let newest = newer.iter().max();
     let learned = newer
         .iter()
-        .filter(|(minor, _)| *minor > KNOWN_WITHOUT_RECORD);
+        .filter(|(minor, _)| *minor > TALOS_KNOWN_WITHOUT_RECORD);
     SettingsRecord {
         unknown: bounded_paths(unknown.map(|setting| setting.path)),
         formerly_unknown: bounded_paths(learned.map(|(_, path)| path.clone())),
@@ -70,8 +68,8 @@ pub(crate) fn updated_record(facts: &Facts) -> Option<SettingsRecord> {
     Some(record)
 }
 
-/// Returns the differences that would remove a setting which an earlier release of Ichor did not
-/// know, and therefore left on the machine.
+/// Returns the differences that would remove a setting which Ichor has left on the machine while
+/// it did not know the setting.
 pub(crate) fn formerly_unknown_removals<'a>(
     facts: &Facts,
     update: &'a Update,

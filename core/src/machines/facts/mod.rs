@@ -10,7 +10,7 @@ pub(super) mod pod_network;
 use crate::Parsed;
 use crate::config::configuration::{Rendered, Update};
 use crate::config::install_settings::InstallSettings;
-use crate::last_change::{Content, Stamp};
+use crate::last_change::Content;
 use crate::machines::facts::comparison::{DryRun, Upkeep};
 use crate::machines::facts::groups::{
     Actor, Ages, Declarations, ExtraChecks, FirstRender, Others, Requests,
@@ -278,6 +278,8 @@ pub struct RunningConfiguration {
 pub struct ControlPlaneSettings {
     /// The endpoint and the pod network.
     pub cluster_settings: Vec<Acceptance>,
+    /// The encryption keys and the token issuers.
+    pub encryption: Option<Box<ichor_crds::EncryptionRecord>>,
     /// The virtual IP addresses.
     pub virtual_addresses: Vec<String>,
     /// The port of the API server.
@@ -320,14 +322,6 @@ impl Facts {
             upkeep: None,
             trial: Trial::Passed,
             ages: Ages::default(),
-        }
-    }
-
-    /// Returns the time and the generation for the conditions that this reconcile writes.
-    pub(super) fn stamp(&self) -> Stamp {
-        Stamp {
-            now: self.now,
-            generation: self.machine.metadata.generation,
         }
     }
 

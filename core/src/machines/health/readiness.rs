@@ -9,10 +9,10 @@ use crate::machines::facts::{Facts, Reading};
 use crate::machines::hold::{Hold, set_condition};
 use crate::talos::health::{Etcd, NO_LEADER};
 use crate::talos::membership::{has_joined, health, is_running, ready};
-use ichor_crds::TalosMachineStatus;
-use ichor_crds::conditions::{
-    ETCD_HAS_LEADER, HEALTHY, health as health_reason, machine as reason,
-};
+use ichor_crds::conditions::{ETCD_HAS_LEADER, health as health_reason, machine as reason};
+use ichor_crds::text::bounded;
+use ichor_crds::{EXPLANATION_MAX, HealthState, MachineHealth, TalosMachineStatus};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use std::time::Duration;
 
 /// The message of a machine that is ready although its Node is not.
@@ -33,16 +33,14 @@ pub(crate) fn unhealthy_hold(facts: &Facts, settings: &Settings) -> Option<Hold>
     ))
 }
 
-/// Sets the condition `Healthy`. Unlike `Ready`, it depends only on the reading, and not on a
+/// Sets `status.health`. Unlike the condition `Ready`, it depends only on the reading, and not on a
 /// change that waits. It is removed if Ichor has not tried to read the machine.
-pub(crate) fn set_healthy_condition(status: &mut TalosMachineStatus, facts: &Facts) {
-    let unreachable = |text: &str| (health_reason::UNREACHABLE, text.to_owned());
-    let not_running = |text: &str| (health_reason::NOT_RUNNING, text.to_owned());
-    let (why, text) = match &facts.reading {
+pub(crate) fn set_health(status: &mut TalosMachineStatus, facts: &Facts) {
+    let unreachable = |text: &str| (HealthState::Unreachable, Some(text.to_owned()));
+    let not_running = |text: &str| (HealthState::NotRunning, Some(text.to_owned()));
+    let (state, problem) = match &facts.reading {
         Reading::Nothing => {
-            status
-                .conditions
-                .retain(|condition| condition.type_ != HEALTHY);
+            status.health = None;
             return;
         }
         Reading::Failed(_) => unreachable("the machine cannot be read"),
@@ -54,19 +52,22 @@ pub(crate) fn set_healthy_condition(status: &mut TalosMachineStatus, facts: &Fac
             not_running("the machine has not joined its cluster")
         }
         Reading::Running(seen) => match seen.health.problem() {
-            Some(problem) if !awaits_pod_network(facts) => (health_reason::UNHEALTHY, problem),
+            Some(problem) if !awaits_pod_network(facts) => (HealthState::Unhealthy, Some(problem)),
             _ if seen.stage.as_deref() != Some("running") => {
                 not_running("Talos is not at stage running")
             }
-            Some(_) | None => (health_reason::HEALTHY, String::new()),
+            Some(_) | None => (HealthState::Healthy, None),
         },
     };
-    set_condition(
-        status,
-        facts,
-        HEALTHY,
-        Some((why == health_reason::HEALTHY, why, &text)),
-    );
+    let since = match status.health.take() {
+        Some(before) if before.is_healthy() == (state == HealthState::Healthy) => before.since,
+        Some(_) | None => Time(facts.now),
+    };
+    status.health = Some(MachineHealth {
+        state,
+        since,
+        problem: problem.map(|problem| bounded(&problem, EXPLANATION_MAX)),
+    });
 }
 
 /// Sets or removes the condition `EtcdHasLeader`, which shows whether the cluster has lost its
@@ -97,7 +98,7 @@ pub fn needs_node(facts: &Facts) -> bool {
     facts.running().is_some_and(|seen| {
         let was_healthy = is_running(machine)
             && ready(machine).is_some_and(|ready| ready.reason != reason::UNHEALTHY)
-            && health(machine).is_none_or(|healthy| healthy.status == "True")
+            && health(machine).is_none_or(MachineHealth::is_healthy)
             && machine
                 .status
                 .as_ref()

@@ -4,17 +4,15 @@
 //! maintenance mode. But an installer that has begun to write may leave the configuration on a disk
 //! that does not boot. Talos then treats that disk as installed, so it must be erased first.
 
-use crate::HasConditions as _;
-use crate::common::earlier;
+use crate::MachineExt as _;
 use crate::common::time::in_words;
 use crate::machines::Settings;
 use crate::machines::facts::{Facts, Reading};
-use crate::machines::hold::{Hold, approve, set_condition};
+use crate::machines::hold::{Hold, approve_again};
 use crate::machines::joining::order::is_new;
-use crate::talos::health::Etcd;
-use crate::talos::membership::ready;
-use ichor_crds::conditions::{INSTALLER_FAILED, machine::INSTALLING};
-use ichor_crds::{TalosMachine, TalosMachineStatus};
+use ichor_crds::conditions::machine::INSTALLING;
+use ichor_crds::text::bounded;
+use ichor_crds::{EXPLANATION_MAX, TalosMachine, TalosMachineStatus};
 
 /// The text in Talos's error that shows that the installer has run, and may have written to the
 /// disk.
@@ -25,53 +23,50 @@ const ERASE_FIRST: &str = "erase its disk with a rescue system, because Talos wo
 /// Returns the hold of a machine that responds, but whose installation has failed.
 pub(crate) fn failed_installation_hold(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let seen = facts.running()?;
-    let text = match &seen.health.installation_error {
-        Some(why) => describe(facts, why, seen.health.etcd),
-        None => earlier_failure(&facts.machine, seen.boot_id.as_deref())?.to_owned(),
+    let error = match &seen.health.installation_error {
+        Some(error) => error,
+        None => stored_error(&facts.machine, seen.boot_id.as_deref())?,
     };
+    let text = describe_installer_error(&facts.machine, error);
     Some(Hold::time(INSTALLING, text, settings.watch))
 }
 
-/// Sets or removes the condition `InstallerFailed`. The status must remember the failure, because
-/// Talos's log forgets it. The condition stays until another boot shows that the disk works.
-pub(crate) fn set_installer_condition(status: &mut TalosMachineStatus, facts: &Facts) {
-    let text = match &facts.reading {
-        Reading::Nothing | Reading::Failed(_) => {
-            earlier_failure(&facts.machine, None).map(str::to_owned)
-        }
+/// Sets or removes `status.installerError`. The status must remember the failure, because Talos's
+/// log forgets it. The field stays until another boot shows that the disk works.
+pub(crate) fn set_installer_error(status: &mut TalosMachineStatus, facts: &Facts) {
+    let error = match &facts.reading {
+        Reading::Nothing | Reading::Failed(_) => stored_error(&facts.machine, None),
         Reading::Maintenance(_) => None,
         Reading::Running(seen) => match &seen.health.installation_error {
-            Some(why) if why.contains(INSTALLER_HAS_RUN) => {
-                Some(describe(facts, why, seen.health.etcd))
-            }
-            Some(_) | None => {
-                earlier_failure(&facts.machine, seen.boot_id.as_deref()).map(str::to_owned)
-            }
+            Some(error) if error.contains(INSTALLER_HAS_RUN) => Some(error.as_str()),
+            Some(_) | None => stored_error(&facts.machine, seen.boot_id.as_deref()),
         },
     };
-    let value = text.as_deref().map(|text| (true, INSTALLING, text));
-    set_condition(status, facts, INSTALLER_FAILED, value);
+    status.installer_error = error.map(|error| bounded(error, EXPLANATION_MAX));
 }
 
-/// Returns the message of a recorded installer failure, unless `boot_id` shows a later boot.
-fn earlier_failure<'a>(machine: &'a TalosMachine, boot_id: Option<&str>) -> Option<&'a str> {
-    let may_be_same_boot =
-        boot_id.is_none() || machine.status.as_ref()?.boot_id.as_deref() == boot_id;
-    let inherited = || ready(machine).filter(|ready| earlier::is_failed_installer(&ready.message));
-    let failure = machine.condition(INSTALLER_FAILED).or_else(inherited)?;
-    may_be_same_boot.then_some(&failure.message)
+/// Returns the recorded error of an installer, unless `boot_id` shows a later boot.
+fn stored_error<'a>(machine: &'a TalosMachine, boot_id: Option<&str>) -> Option<&'a str> {
+    let status = machine.status.as_ref()?;
+    let may_be_same_boot = boot_id.is_none() || status.boot_id.as_deref() == boot_id;
+    if may_be_same_boot {
+        status.installer_error.as_deref()
+    } else {
+        None
+    }
 }
 
-fn describe(facts: &Facts, why: &str, etcd: Etcd) -> String {
+/// Describes the error of a machine's installer, and how to start over.
+pub(crate) fn describe_installer_error(machine: &TalosMachine, error: &str) -> String {
     format!(
         "{}, and approve it again: {}",
-        describe_failed_installation(why, etcd),
-        approve_command(facts)
+        describe_failed_installation(error, machine.is_control_plane()),
+        approve_again(machine)
     )
 }
 
 /// Describes the installation error `why`, and how to get the machine back into maintenance mode.
-pub fn describe_failed_installation(why: &str, etcd: Etcd) -> String {
+pub fn describe_failed_installation(why: &str, is_control_plane: bool) -> String {
     if !why.contains(INSTALLER_HAS_RUN) {
         return format!(
             "installation: {why}. Talos tries again. If the image or the disk is wrong, correct it, restart the machine"
@@ -79,11 +74,10 @@ pub fn describe_failed_installation(why: &str, etcd: Etcd) -> String {
     }
     // Talos joins etcd by itself. So give this advice for every control plane, because it may have
     // joined by the time that somebody reads the message.
-    let leave = match etcd {
-        Etcd::NotRead => "",
-        Etcd::Starting | Etcd::Absent | Etcd::Learner | Etcd::Member | Etcd::Unhealthy => {
-            "If the machine has joined the etcd of other control planes, first run talosctl etcd leave on it. "
-        }
+    let leave = if is_control_plane {
+        "If the machine has joined the etcd of other control planes, first run talosctl etcd leave on it. "
+    } else {
+        ""
     };
     format!(
         "installation: {why}. The disk may not boot, even if Talos goes on from its boot medium. {leave}Unless another attempt succeeds, fix the \
@@ -100,7 +94,7 @@ pub(crate) fn silent_machine_advice(facts: &Facts, settings: &Settings) -> Optio
             "the machine does not respond, and has not finished its first installation within {}. If its console shows a failed installer or \
              a boot that hangs, {ERASE_FIRST}, and approve it again: {}. If it runs at another address, correct spec.endpoint",
             in_words(settings.overdue),
-            approve_command(facts)
+            approve_again(&facts.machine)
         )
     })
 }
@@ -114,8 +108,4 @@ pub(crate) fn back_in_maintenance_advice(facts: &Facts) -> Option<&'static str> 
         "the machine has got its configuration, and is back in maintenance mode without joining its cluster. Unless it was restarted or reset, \
          its installation has failed: check that it can pull its installer image, and that its disk works",
     )
-}
-
-fn approve_command(facts: &Facts) -> String {
-    approve(&facts.machine, facts.others.suggestion())
 }

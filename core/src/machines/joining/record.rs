@@ -4,10 +4,11 @@
 use crate::Recorded;
 use crate::common::time::truncate_to_seconds;
 use crate::config::configuration::Rendered;
-use crate::last_change::{LastChange, Record};
+use crate::last_change::Record;
 use crate::machines::facts::Facts;
 use crate::machines::hold::set_ready;
 use crate::machines::joining::bootstrap::has_retry;
+use crate::machines::status::conditions::derive_conditions;
 use crate::talos::calls::{Answer, NotCarriedOut};
 use ichor_crds::conditions::{BOOTSTRAP_LOST, machine as reason};
 use ichor_crds::{
@@ -75,7 +76,8 @@ impl<M> ConfigurationPlan<M> {
         status.boot_id = Some(self.boot.clone());
         status.stage = Some("installing".to_owned());
         status.node_name = None;
-        LastChange::edit(&mut status, |last| last.record = Record::default());
+        Record::default().store(&mut status);
+        derive_conditions(&mut status, live, self.now);
         let text = "Ichor sends the configuration only once, and is waiting for the machine to leave maintenance mode";
         set_ready(&mut status, live, false, reason::INSTALLING, text, self.now);
         Some(status)

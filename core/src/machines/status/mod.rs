@@ -1,5 +1,6 @@
 //! Builds the status of a TalosMachine, and its Events.
 
+pub(super) mod conditions;
 pub(super) mod report;
 
 use crate::HasConditions as _;
@@ -11,7 +12,8 @@ use crate::common::text::field;
 use crate::common::version::Minor;
 use crate::config::image::{self, Upgrade};
 use crate::config::tags::is_unproven_kubelet_tag;
-use crate::last_change::LastChange;
+use crate::earlier::effects::forget_ended_effects;
+use crate::last_change::Unproven;
 use crate::machines::change::{settings, tries};
 use crate::machines::facts::comparison::{Comparison, Upkeep};
 use crate::machines::facts::identity::is_same;
@@ -19,22 +21,19 @@ use crate::machines::facts::pod_network::{awaits_pod_network, note_pod_network};
 use crate::machines::facts::{Facts, Reading, Running, Trial, configures_machines};
 use crate::machines::health::api_server::{record_answers, with_unchecked_servers};
 use crate::machines::health::links::set_link_condition;
-use crate::machines::health::readiness::{
-    NO_POD_NETWORK, set_etcd_leader_condition, set_healthy_condition,
-};
+use crate::machines::health::readiness::{NO_POD_NETWORK, set_etcd_leader_condition, set_health};
 use crate::machines::health::servers::set_servers_condition;
 use crate::machines::health::subnets::set_subnets_condition;
 use crate::machines::hold::{Hold, set_condition, set_ready};
 use crate::machines::inside::set_lockout_condition;
-use crate::machines::joining::installation::set_installer_condition;
+use crate::machines::joining::installation::set_installer_error;
 use crate::machines::power;
 use crate::machines::rules::pending;
 use crate::talos::address::record_address;
 use crate::talos::membership::{MAINTENANCE, ready};
 use crate::{MachineExt as _, Notice};
 use ichor_crds::conditions::{
-    AWAITING_POD_NETWORK, CHANGE_ASSESSED, NEEDS_REBOOT, PAUSED, READY, RECONCILING, STALLED,
-    VERSIONS_DIFFER,
+    AWAITING_POD_NETWORK, NEEDS_REBOOT, PAUSED, READY, RECONCILING, STALLED, VERSIONS_DIFFER,
 };
 use ichor_crds::conditions::{cluster as cluster_reason, machine as reason};
 use ichor_crds::{TalosCluster, TalosMachine, TalosMachineStatus};
@@ -65,7 +64,7 @@ pub(super) fn report(facts: &Facts, hold: Option<&Hold>, runs: bool) -> TalosMac
         status.applied_hash = Some(configuration.hash().to_owned());
     }
     if tries::is_given_up(facts) {
-        LastChange::edit(&mut status, |last| last.tried = None);
+        status.network_try = None;
     }
     status.awaiting_acceptance = hold.map(|hold| hold.awaits.clone()).unwrap_or_default();
     // Ignore readings that came from a different machine.
@@ -110,7 +109,7 @@ pub(super) fn report(facts: &Facts, hold: Option<&Hold>, runs: bool) -> TalosMac
     }
     set_ready(&mut status, machine, is_ready, reason, text, facts.now);
     power::set_power_conditions(&mut status, facts);
-    set_healthy_condition(&mut status, facts);
+    set_health(&mut status, facts);
     set_servers_condition(&mut status, facts);
     set_link_condition(&mut status, facts);
     set_subnets_condition(&mut status, facts);
@@ -125,8 +124,8 @@ pub(super) fn report(facts: &Facts, hold: Option<&Hold>, runs: bool) -> TalosMac
         NEEDS_REBOOT,
         cause.map(|text| (true, NEEDS_REBOOT, text)),
     );
-    set_assessed_condition(&mut status, facts);
-    set_installer_condition(&mut status, facts);
+    forget_ended_effects(&mut status, machine, has_no_difference(facts));
+    set_installer_error(&mut status, facts);
     set_etcd_leader_condition(&mut status, facts, runs);
     let awaited = lacks_cni.then_some((true, AWAITING_POD_NETWORK, NO_POD_NETWORK));
     set_condition(&mut status, facts, AWAITING_POD_NETWORK, awaited);
@@ -156,26 +155,15 @@ fn ready_during_trial(facts: &Facts) -> Option<&Condition> {
     ready(&facts.machine).filter(|ready| ready.status == "True")
 }
 
-/// Sets or removes the condition `ChangeAssessed`, which says that facts of this machine decide
-/// what its change needs. The condition describes the configuration in `configHash`. So it stays
-/// while the machine cannot be compared, and while the change may still be undone.
-fn set_assessed_condition(status: &mut TalosMachineStatus, facts: &Facts) {
-    let reason = match facts.upkeep.as_ref().map(|upkeep| &upkeep.comparison) {
-        Some(Comparison::Update(update)) if !update.differences.is_empty() => update.basis.reason(),
-        Some(Comparison::Update(_) | Comparison::Unchanged)
-            if LastChange::decode(status).unproven().is_none() =>
-        {
-            None
+/// Whether the machine is known to run the rendered configuration.
+fn has_no_difference(facts: &Facts) -> bool {
+    match facts.upkeep.as_ref().map(|upkeep| &upkeep.comparison) {
+        Some(Comparison::Update(update)) => update.differences.is_empty(),
+        Some(Comparison::Unchanged) => true,
+        Some(Comparison::Waits(_) | Comparison::Unreadable | Comparison::NotRendered(_)) | None => {
+            false
         }
-        Some(_) | None => return,
-    };
-    let text = "the version, the disks or the lists of this machine decide what its change needs";
-    set_condition(
-        status,
-        facts,
-        CHANGE_ASSESSED,
-        reason.map(|reason| (true, reason, text)),
-    );
+    }
 }
 
 /// Sets or removes the condition `Paused`.
@@ -262,6 +250,7 @@ fn add_reading(status: &mut TalosMachineStatus, reading: &Reading, runs: bool) {
             status.keys_hash = None;
             status.settings = None;
             status.cluster_settings.clear();
+            status.encryption = None;
             status.virtual_addresses.clear();
             status.etcd = None;
             status.pod_network_seen = None;
@@ -270,7 +259,7 @@ fn add_reading(status: &mut TalosMachineStatus, reading: &Reading, runs: bool) {
             status.has_etcd_partition = None;
             status.image_record = None;
             status.installation = None;
-            LastChange::edit(status, |last| last.tried = None);
+            status.network_try = None;
         }
         Reading::Running(seen) => {
             status.running_image.clone_from(&seen.image);
@@ -297,8 +286,10 @@ fn add_configuration(status: &mut TalosMachineStatus, seen: &Running) {
     if let Some(version) = &configuration.kubernetes_version {
         // New machines get the version in this status, so it keeps the last proven one
         // [unproven-tags-go-back].
-        let is_unproven = LastChange::decode(status)
-            .unproven()
+        let is_unproven = status
+            .unproven_change
+            .as_deref()
+            .map(Unproven::from)
             .is_some_and(|change| is_unproven_kubelet_tag(&change.content, version));
         if !is_unproven {
             status.kubernetes_version = Some(version.clone());
@@ -313,6 +304,7 @@ fn add_configuration(status: &mut TalosMachineStatus, seen: &Running) {
     status.ignores_roles = (configuration.lacks_rbac && is_rbac_optional).then_some(true);
     let settings = seen.control_plane().cloned().unwrap_or_default();
     status.cluster_settings = settings.cluster_settings;
+    status.encryption = settings.encryption;
     status.etcd = seen
         .health
         .database
@@ -320,7 +312,7 @@ fn add_configuration(status: &mut TalosMachineStatus, seen: &Running) {
         .map(|exact| database::round(exact, settings.etcd_quota, status.etcd.as_deref()))
         .map(Box::new);
     // Do not report the VIPs of a try. Talos may revert it, but the cluster would remember them.
-    if LastChange::decode(status).tried.is_none() {
+    if status.network_try.is_none() {
         status.virtual_addresses = settings.virtual_addresses;
     }
     // If the status was lost, as after a restore, this marks the machine as configured. The hash

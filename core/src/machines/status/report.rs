@@ -2,12 +2,14 @@
 //! time of the next reconcile.
 
 use crate::Next;
-use crate::last_change::{ChangeState, LastChange};
+use crate::earlier::change::forget_ended_change;
+use crate::last_change::ChangeState;
 use crate::machines::change::{defects, gate, reboot, record};
 use crate::machines::facts::{Facts, Trial};
 use crate::machines::health::{api_server, readiness, volumes};
 use crate::machines::hold::Hold;
 use crate::machines::joining::bootstrap;
+use crate::machines::status::conditions::derive_conditions;
 use crate::machines::{Settings, status};
 use ichor_crds::conditions::{STALLED, machine as reason};
 use ichor_crds::{TalosClusterStatus, TalosMachineStatus};
@@ -35,7 +37,7 @@ impl Report {
     /// Returns a report that writes `status` as it is, without judging the reading, and reconciles
     /// the machine again after `again`. The reboot policy leaves the machine alone meanwhile.
     pub(crate) fn without_judging(mut status: TalosMachineStatus, again: Duration) -> Self {
-        LastChange::edit(&mut status, reboot::postpone);
+        reboot::postpone(&mut status);
         Self {
             needs_person: status
                 .conditions
@@ -86,13 +88,13 @@ pub(crate) fn report(
     .map(|hold| api_server::offer_acceptance(hold, facts, settings));
     let hold = hold.as_ref();
     let mut status = status::report(facts, hold, runs);
-    LastChange::edit(&mut status, |last| {
-        reboot::note_progress(last, facts, settings);
-    });
+    reboot::note_progress(&mut status, facts, settings);
     let state = record::record_reading(&mut status, facts, settings);
     defects::write_defects(&mut status, facts);
     volumes::set_volume_condition(&mut status, facts, settings);
     gate::write_boot_safety(&mut status, facts, state);
+    forget_ended_change(&mut status);
+    derive_conditions(&mut status, &facts.machine, facts.now);
     // A converged machine is read again, "so an unreachable node ends up Ready=False"
     // (record 0086).
     let again = match facts.trial {
@@ -104,9 +106,8 @@ pub(crate) fn report(
     };
     // A hold, a verdict or the end of a try may be waiting for the edits to stop. If so, reconcile
     // again as soon as they have stopped.
-    let may_await_edits = hold.is_some()
-        || state != ChangeState::Settled
-        || LastChange::decode(&status).tried.is_some();
+    let may_await_edits =
+        hold.is_some() || state != ChangeState::Settled || status.network_try.is_some();
     let edits_end_in = if may_await_edits {
         facts.objects.edits_end_in
     } else {

@@ -422,7 +422,7 @@ fn a_new_control_plane_needs_the_encryption_of_each_that_responds() {
     ] {
         let mut other = (**with_keys(2, "bundle")).clone();
         let status = other.status.get_or_insert_default();
-        status.cluster_settings = vec![Acceptance::new("encryptionKeys", "0123456789ab")];
+        status.encryption.get_or_insert_default().keys = vec!["0123456789ab".to_owned()];
         if !responds {
             for condition in &mut status.conditions {
                 condition.reason = reason::TALOS_CONNECT_FAILED.to_owned();

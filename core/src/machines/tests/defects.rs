@@ -212,7 +212,7 @@ impl Worker {
                 .machine
                 .status
                 .iter()
-                .all(|status| status.time_servers.is_none())
+                .all(|status| status.time_servers.is_empty())
     }
 }
 
@@ -509,7 +509,8 @@ fn another_process_blames_silent_time_servers_only_if_the_status_has_the_earlier
     for (is_of_earlier_release, want) in [(false, FAILED), (true, ChangeState::Settled)] {
         let mut worker = Worker::with_new_servers(TIME_SERVERS, Servers::Responding);
         if is_of_earlier_release {
-            worker.machine.status.get_or_insert_default().time_servers = None;
+            worker.machine.status.get_or_insert_default().time_servers =
+                ichor_crds::ServersRecord::default();
         }
         worker.rollout = Rollout::resumed([&worker.machine], now(), worker.start);
         assert_eq!(worker.after_trial(TIME_SERVERS, Servers::Silent), want);

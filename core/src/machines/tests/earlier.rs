@@ -6,6 +6,7 @@ use super::upkeep::{ENV, SYSCTL, joined, member, objects, outcome, update};
 use super::*;
 use crate::config::configuration::hash;
 use crate::config::sections::fingerprint;
+use crate::earlier::tests::overwritten;
 use crate::last_change::ChangeState;
 use ichor_crds::conditions::CHANGE_FAILED;
 use ichor_machineconfig::Config;
@@ -22,7 +23,7 @@ fn with_status(fields: Value) -> TalosMachine {
     };
     status.as_object_mut().expect("a status").extend(fields);
     machine.status = serde_json::from_value(status).expect("a status");
-    machine
+    overwritten(&machine)
 }
 
 /// Releases up to 0.3.0 recorded a reboot without an operation, and without the ID of its change.
@@ -54,7 +55,7 @@ fn with_verdict(mut machine: TalosMachine, reason: &str, message: &str) -> Talos
             message.clone_into(&mut verdict.message);
         }
     }
-    machine
+    overwritten(&machine)
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 use super::upkeep::{joined, member, objects, outcome, upkeep};
 use super::*;
+use crate::earlier::tests::overwritten;
 use crate::talos::disks::Disk;
 use ichor_crds::RebootRecord;
 
@@ -65,7 +66,7 @@ fn inherited(wanted: &str) -> TalosMachine {
         .expect("rendered");
     let rendered = Rendered::of_text(config.to_yaml());
     machine.status.get_or_insert_default().config_hash = Some(rendered.hash().to_owned());
-    machine
+    overwritten(&machine)
 }
 
 #[test]
@@ -148,6 +149,7 @@ fn a_removed_limit_stays_held_if_an_earlier_release_has_assessed_it() {
     let earlier = json!({"type": "ChangeAssessed", "status": "True", "reason": "ChangeAssessed", "message": "", "lastTransitionTime": now()});
     let conditions = &mut machine.status.get_or_insert_default().conditions;
     conditions.push(serde_json::from_value(earlier).expect("a condition"));
+    machine = overwritten(&machine);
     for _ in 0..2 {
         let facts = compared(&machine, &small, UDEV);
         assert_eq!(outcome(&facts).1, WIPE);
@@ -240,6 +242,7 @@ fn old_features_need_no_reboot_on_1_14_unless_an_earlier_release_has_decided() {
         if let Some(why) = earlier.filter(|why| !why.is_empty()) {
             let conditions = &mut machine.status.get_or_insert_default().conditions;
             ichor_crds::condition(conditions, "ChangeAssessed", true, why, "", None, now());
+            machine = overwritten(&machine);
         }
         let features =
             "machine: {features: {rbac: true, apidCheckExtKeyUsage: true, stableHostname: true}}";

@@ -97,11 +97,9 @@ fn a_held_machine_drops_a_staged_part_that_is_reverted() {
 fn a_part_that_returns_is_held_unless_an_earlier_release_has_released_it() {
     for is_earlier in [false, true] {
         let mut machine = judged(silent(lost(&with_label(SYSCTL, "a")), Some("")));
-        for verdict in &mut machine.status.get_or_insert_default().conditions {
-            if is_earlier && verdict.type_ == CHANGE_FAILED {
-                verdict.message =
-                    "the objects no longer have the change that has failed".to_owned();
-            }
+        if is_earlier {
+            machine.status.get_or_insert_default().failed_change =
+                Some(Box::new(ichor_crds::Verdict::CorrectedInPart.into()));
         }
         for _ in 0..2 {
             machine = judged(silent(machine, Some(SYSCTL)));

@@ -14,7 +14,7 @@ fn with_condition(mut machine: TalosMachine, kind: &str, status: &str) -> TalosM
     let conditions = &mut machine.status.get_or_insert_default().conditions;
     conditions.retain(|known| known.type_ != kind);
     conditions.push(serde_json::from_value(condition).expect("a condition"));
-    machine
+    crate::earlier::tests::overwritten(&machine)
 }
 
 fn healthy(machine: TalosMachine) -> TalosMachine {

@@ -332,9 +332,9 @@ fn the_records_of_earlier_releases_lower_no_tag() {
     let hash = Some(fingerprint(&host.runs, &names));
     for content in [Content::Parts(settings), Content::Sections { names, hash }] {
         let mut host = host.clone();
-        LastChange::edit(host.machine.status.get_or_insert_default(), |last| {
-            last.record.change.as_mut().expect("a change").content = content;
-        });
+        let mut record = LastChange::of(&host.machine).record;
+        record.change.as_mut().expect("a change").content = content;
+        record.store(host.machine.status.get_or_insert_default());
         host.read(&patch);
         assert_eq!(host.state(), ChangeState::Failed(Failure::Unhealthy));
         assert_eq!(host.rendered_tag(Component::Kubelet, ""), MISSING);
@@ -448,5 +448,8 @@ fn changes_that_differ_only_in_a_tag_have_different_ids() {
     let good = update(&both(SYSCTL, &kubelet("v1.36.2")));
     let bad = update(&both(SYSCTL, &kubelet(MISSING)));
     assert_ne!(good.id(), bad.id());
-    assert_eq!(good.id_without_tags(), update(SYSCTL).id());
+    assert_eq!(
+        good.id_of(crate::earlier::change::parts_of_inherited_id(&good.parts)),
+        update(SYSCTL).id()
+    );
 }

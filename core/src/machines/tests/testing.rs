@@ -43,13 +43,16 @@ impl Worker {
         self
     }
 
-    fn health(self, why: &str, minutes_ago: u64) -> Self {
-        let status = if why == "Healthy" { "True" } else { "False" };
-        self.condition("Healthy", status, why, minutes_ago)
+    fn health(mut self, state: &str, minutes_ago: u64) -> Self {
+        let health = json!({"state": state, "since": ago(Duration::from_mins(minutes_ago))});
+        self.status().health = serde_json::from_value(health).expect("a health");
+        self
     }
 
-    fn verdict(self, why: &str) -> Self {
-        self.condition("ChangeFailed", "False", why, 0)
+    fn verdict(mut self, verdict: &str) -> Self {
+        self.status().failed_change =
+            serde_json::from_value(json!({"verdict": verdict})).expect("a verdict");
+        self
     }
 
     fn powered_off(self) -> Self {
@@ -374,9 +377,7 @@ fn a_failure_holds_an_upgrade_that_has_installed_for_an_acceptance() {
     let (_, mut task) = before_call(&rolling(), &entry_of_other(1));
     task.entry.recorded_request = Some("Install".to_owned());
     assert!(!preflight::needs_preflight(&task));
-    task.machine = Worker(task.machine)
-        .condition("UnsafeToReboot", "True", "ChangeFailed", 0)
-        .0;
+    task.machine.status.get_or_insert_default().unsafe_to_reboot = Some("why".to_owned());
     assert!(preflight::needs_preflight(&task));
 }
 

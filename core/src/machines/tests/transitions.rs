@@ -29,7 +29,7 @@ pub(in crate::machines) fn check_stored(
     judged: ChangeState,
     status: &ichor_crds::TalosMachineStatus,
 ) {
-    let stored = LastChange::decode(status);
+    let stored = LastChange::in_status(status);
     // The one known difference: a change has no verdict beside the record of a failed try. `judge`
     // sees it as arrived, or as staged by an earlier release, but the status decodes as undone, and so
     // holds the other machines.
@@ -135,9 +135,7 @@ fn cases() -> Vec<(&'static str, Facts)> {
     let beside_other_value =
         |patch: &str| sick(unhealthy(), SYSCTL, &format!("{OTHER_VALUE}\n---\n{patch}"));
     let mut confirmed = changed(BLOCK);
-    LastChange::edit(confirmed.status.get_or_insert_default(), |last| {
-        last.tried = None;
-    });
+    confirmed.status.get_or_insert_default().network_try = None;
     vec![
         ("Unchanged", member(joined("worker"), "", "")),
         ("Proven", member(changed(SYSCTL), SYSCTL, SYSCTL)),
@@ -169,15 +167,14 @@ fn cases() -> Vec<(&'static str, Facts)> {
     ]
 }
 
-/// Returns the state in the status that a reconcile stores at its end.
-fn stored_state(facts: &Facts) -> ChangeState {
-    let status = match plan(facts) {
+/// Returns the status that a reconcile stores at its end.
+fn stored_status(facts: &Facts) -> ichor_crds::TalosMachineStatus {
+    match plan(facts) {
         Plan::Report(report) => report.status,
         Plan::Apply(plan) => plan.report.status,
         Plan::Confirm(plan) => plan.report.status,
         other => panic!("{other:?}"),
-    };
-    LastChange::decode(&status).state()
+    }
 }
 
 #[test]
@@ -187,7 +184,7 @@ fn each_transition_leads_to_the_states_that_the_page_lists() {
         let mut reached = BTreeSet::new();
         for (_, facts) in cases.iter().filter(|case| case.0 == transition) {
             take();
-            let mut state = stored_state(facts);
+            let mut state = LastChange::in_status(&stored_status(facts)).state();
             let taken = take();
             assert!(taken.contains(transition), "{transition}: {taken:?}");
             // A call may follow the reading, so the stored state can be a later one.
@@ -213,4 +210,27 @@ fn each_transition_leads_to_the_states_that_the_page_lists() {
             .collect();
         assert_eq!(reached, listed, "{transition}");
     }
+}
+
+/// A Pod of release 0.11.0 may lead once more during an upgrade.
+#[test]
+fn no_hold_lifts_if_release_0_11_0_writes_over_a_status() {
+    let mut holds = 0;
+    for (name, facts) in cases() {
+        let reconciled = TalosMachine {
+            status: Some(stored_status(&facts)),
+            ..facts.machine.clone()
+        };
+        for machine in [facts.machine, reconciled] {
+            if machine.status.is_none() {
+                continue;
+            }
+            let again = crate::earlier::tests::overwritten(&machine);
+            let [before, after] = [&machine, &again].map(LastChange::of);
+            assert_eq!(after.record.failed, before.record.failed, "{name}");
+            assert_eq!(after.state(), before.state(), "{name}");
+            holds += usize::from(before.state().failure().is_some());
+        }
+    }
+    assert!(holds > 5, "{holds}");
 }

@@ -9,7 +9,7 @@
 use crate::Next;
 use crate::common::time::{elapsed, truncate_to_seconds};
 use crate::config::configuration::Update;
-use crate::last_change::{ChangeState, Failure, LastChange, has_failed_try, try_record};
+use crate::last_change::{ChangeState, Failure, has_failed_try, try_record};
 use crate::machines::change::defects::{Usability, may_keep_old_pods, usability, write_defects};
 use crate::machines::change::reboot::{postpone, unstage};
 use crate::machines::change::record::{record_unstaging, record_update};
@@ -19,8 +19,9 @@ use crate::machines::change::tries::{
     has_ready_node, risks_only_api_server, risks_only_kubelet, running_hash, runs_tried,
     tries_api_server, tries_kubelet,
 };
-use crate::machines::health::readiness::{set_healthy_condition, unhealthy_hold};
+use crate::machines::health::readiness::{set_health, unhealthy_hold};
 use crate::machines::hold::set_ready;
+use crate::machines::status::conditions::derive_conditions;
 use crate::machines::{ControllerLog, Facts, Report, Settings, rules};
 use crate::talos::address::record_address;
 use crate::talos::health::{ApiServer, Node};
@@ -108,12 +109,10 @@ pub(super) fn begin_try(
         Mode::TryNetwork
     };
     let mut announced = record_update(&mut report.status, facts, update, mode, settings);
-    LastChange::edit(&mut announced, |last| {
-        last.tried = Some(record.clone());
-        postpone(last);
-    });
+    announced.network_try = Some(record.clone());
+    postpone(&mut announced);
     let (reason, condition) = reason_and_requirement(&record);
-    LastChange::edit(&mut report.status, |last| last.tried = Some(record));
+    report.status.network_try = Some(record);
     let text = format!(
         "the machine is trying new settings{}, and Talos reverts them unless {condition}. Changed settings: {}",
         in_patches(&update.tried_patches),
@@ -175,7 +174,7 @@ pub(super) fn drop_staged<C>(
     mut report: Report,
     settings: &Settings,
 ) -> ConfirmPlan<C> {
-    LastChange::edit(&mut report.status, unstage);
+    unstage(&mut report.status);
     record_unstaging(&mut report.status, facts, settings);
     report.next = Next::After(settings.watch);
     ConfirmPlan {
@@ -222,10 +221,8 @@ pub(in crate::machines) fn confirm<C>(
     };
     status.applied_hash = Some(hash.clone());
     status.applied_at = Some(Time(truncate_to_seconds(now)));
-    LastChange::edit(&mut status, |last| {
-        last.tried = None;
-        unstage(last);
-    });
+    status.network_try = None;
+    unstage(&mut status);
     if let Some(address) = facts.moved_to {
         record_address(&mut status, machine, address);
     }
@@ -254,13 +251,14 @@ pub(in crate::machines) fn confirm<C>(
 /// Talos must have reverted it.
 pub(in crate::machines) fn report_open_try(facts: &Facts, settings: &Settings) -> Report {
     let mut status = facts.machine.status.clone().unwrap_or_default();
-    // `Healthy` normally stays as it is during a try, because a change of the network can make a
+    // The health normally stays as it is during a try, because a change of the network can make a
     // healthy machine unreachable. But it must show a kubelet that is down, or a defect.
     let has_defect = usability(facts) != Usability::Usable;
     if (tries_kubelet(&facts.machine) || has_defect) && runs_tried(facts) {
-        set_healthy_condition(&mut status, facts);
+        set_health(&mut status, facts);
     }
     write_defects(&mut status, facts);
+    derive_conditions(&mut status, &facts.machine, facts.now);
     let mut record = try_record(&facts.machine).cloned().unwrap_or_default();
     let times = record.recorded_at.as_ref().zip(record.deadline.as_ref());
     let timeout = times.map_or(Duration::ZERO, |(from, to)| elapsed(from.0, to.0));
@@ -275,7 +273,7 @@ pub(in crate::machines) fn report_open_try(facts: &Facts, settings: &Settings) -
     }
     let (reason, condition) = reason_and_requirement(&record);
     let guards_control_plane = record.api_server.is_some();
-    LastChange::edit(&mut status, |last| last.tried = Some(Box::new(record)));
+    status.network_try = Some(Box::new(record));
     if has_failed_try(&facts.machine) && runs_tried(facts) && guards_control_plane {
         let text = "the control plane does not work with the tried settings, and Talos has not reverted them, as after a dry run of talosctl. \
                     Reboot the machine with talosctl to return to its saved configuration";

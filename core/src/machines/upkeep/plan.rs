@@ -9,7 +9,6 @@ use super::rules::{Step, converged, gives_way, step};
 use crate::Next;
 use crate::common::time::truncate_to_seconds;
 use crate::config::configuration::{Rendered, Update};
-use crate::last_change::LastChange;
 use crate::machines::change::contact::{Arrival, arrival};
 use crate::machines::change::reboot::{note_staged, recorded_staged_hash, unstage};
 use crate::machines::change::record::record_update;
@@ -164,7 +163,7 @@ fn apply<C>(
     let has_drifted = status.applied_hash.as_deref() == Some(hash);
     status.applied_hash = Some(hash.to_owned());
     status.applied_at = Some(Time(truncate_to_seconds(facts.now)));
-    LastChange::edit(status, unstage);
+    unstage(status);
     let announced = record_update(status, facts, update, Mode::Apply, settings);
     let (machine, now) = (&facts.machine, facts.now);
     if health.is_none()
@@ -233,7 +232,7 @@ fn stage<C>(
         || Some(&status) != facts.machine.status.as_ref())
     .then(|| {
         // Without a boot ID, the record does not mark the configuration as accepted.
-        LastChange::edit(&mut status, |last| note_staged(last, facts, hash, None));
+        note_staged(&mut status, facts, hash, None);
         status
     });
     Change::Apply(Box::new(ApplyPlan {
@@ -261,11 +260,9 @@ fn staged(
     let mut report = report(facts, Some(&hold), health.is_none(), settings);
     let boot = facts.running().and_then(|seen| seen.boot_id.clone());
     let announced = record_update(&mut report.status, facts, update, Mode::Stage, settings);
-    LastChange::edit(&mut report.status, |last| {
-        note_staged(last, facts, update.rendered.hash(), boot);
-        last.reboot.get_or_insert_default().automatic =
-            is_automatic(facts, settings).then_some(true);
-    });
+    note_staged(&mut report.status, facts, update.rendered.hash(), boot);
+    report.status.reboot.get_or_insert_default().automatic =
+        is_automatic(facts, settings).then_some(true);
     (announced, report)
 }
 
@@ -275,6 +272,6 @@ fn settle(status: &mut TalosMachineStatus, facts: &Facts) {
     // After a revert, the record stays until the staged configuration is replaced. A pause or an operation may delay that.
     let is_still_staged = converged(facts).is_none() && arrival(facts) == Arrival::Pending;
     if rendered.is_some() && !is_still_staged && !facts.is_with_reboot_policy() {
-        LastChange::edit(status, unstage);
+        unstage(status);
     }
 }

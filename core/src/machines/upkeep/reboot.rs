@@ -3,7 +3,7 @@
 
 use super::rules::{needs_repair, stopped_control_planes};
 use crate::config::configuration::Update;
-use crate::last_change::may_have_inherited_change;
+use crate::earlier::change::may_have_inherited_change;
 use crate::machines::change::reboot::{staged_change, was_requested};
 use crate::machines::hold::Hold;
 use crate::machines::{Facts, RebootProgress, Settings, is_rolling};

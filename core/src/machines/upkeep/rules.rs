@@ -4,12 +4,11 @@ use super::confirmation;
 use crate::MachineExt as _;
 use crate::common::text::{LINE_MAX, listed, shorten};
 use crate::common::version::{Minor, too_old};
-use crate::config::assessment::{Basis, is_install_disk};
+use crate::config::assessment::is_install_disk;
 use crate::config::configuration::{Rendered, Update};
 use crate::config::risks;
-use crate::last_change::{
-    ChangeState, has_failed_try, is_staged_on, reboot_record, unproven_content,
-};
+use crate::earlier::change::is_staged_on;
+use crate::last_change::{ChangeState, has_failed_try, reboot_record, unproven_content};
 use crate::machines::change::contact::{Arrival, arrival};
 use crate::machines::change::reboot::{
     is_rebooting, next_hash, recorded_staged_hash, was_requested,
@@ -339,7 +338,7 @@ fn installation(_: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold>
         difference.effect == Effect::Installation
             || (update.unconfirmed_disk.is_some() && is_install_disk(&difference.path))
     });
-    let hint = if update.basis == Basis::Inherited {
+    let hint = if update.has_inherited_effects {
         " If the disk only has another name, or a volume only grows, the next edit of this machine's settings ends the hold."
     } else if update.unconfirmed_disk.is_some() {
         " They do not select exactly the disk that Talos runs from."

@@ -4,7 +4,7 @@
 use crate::MachineExt as _;
 use crate::last_change::{Content, LastChange};
 use crate::machines::is_known_not_to_boot;
-use crate::talos::membership::{health, node_of};
+use crate::talos::membership::{self, node_of};
 use ichor_crds::TalosMachine;
 
 /// Returns the first suitable worker whose staged change overlaps that of the control plane.
@@ -42,6 +42,5 @@ pub fn new_staged_change(machine: &TalosMachine) -> Option<Content> {
 }
 
 fn is_healthy(machine: &TalosMachine) -> bool {
-    health(machine).is_some_and(|healthy| healthy.status == "True")
-        && !is_known_not_to_boot(machine)
+    membership::is_healthy(machine) && !is_known_not_to_boot(machine)
 }

@@ -78,8 +78,8 @@ pub(super) fn time_servers(facts: &Facts<'_>, readings: &Readings) -> Vec<Findin
         let Ok(boot) = next_boot(&readings.next_boots, machine) else {
             continue;
         };
-        let were_silent = has_stored_finding(facts, machine)
-            || LastChange::of(machine).checks.has_lost(ServerKind::Time);
+        let were_silent =
+            has_stored_finding(facts, machine) || ServerKind::Time.is_lost_on(machine);
         let problem = match boot.time_servers {
             TimeServers::NoProblemFound => continue,
             TimeServers::Silent => {

@@ -4,7 +4,7 @@
 use super::{Finding, Hold, texts};
 use crate::cluster::volumes::unconfirmed;
 use crate::common::text::{LINE_MAX, shorten};
-use crate::last_change::LastChange;
+use crate::last_change::unsafe_to_reboot;
 use crate::operations::steps::{Step, Task, volumes};
 use crate::operations::withdrawal::is_automatic;
 use crate::operations::{Halt, Kind, OperationFacts, Report, Settings, halted};
@@ -43,7 +43,7 @@ pub fn needs_preflight(task: &Task) -> bool {
         && entry.recorded_at.is_none()
         && !Step::Reboot.was_requested(entry)
         && entry.step.as_deref() != Some(Step::Uncordon.id())
-        && LastChange::of(&task.machine).unsafe_to_reboot.is_some();
+        && unsafe_to_reboot(&task.machine).is_some();
     entry.phase == MachineOperationPhase::Pending
         || has_new_image
         || would_boot_failure

@@ -128,7 +128,7 @@ fn already_unhealthy(facts: &Facts<'_>) -> Option<String> {
         .machines
         .iter()
         .filter(|machine| {
-            has_run(machine) && health(machine).is_some_and(|health| health.status == "False")
+            has_run(machine) && health(machine).is_some_and(|health| !health.is_healthy())
         })
         .map(TalosMachine::label)
         .collect();

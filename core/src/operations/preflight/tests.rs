@@ -146,10 +146,7 @@ impl Case {
     fn with_staged_revert(mut self) -> Self {
         self.status().config_hash = Some("revert".to_owned());
         self.status().reboot = object(json!({"configHash": "revert"}));
-        let corrected = ichor_crds::conditions::change::CORRECTED;
-        self.status().conditions.push(object(json!({
-            "type": "ChangeFailed", "status": "False", "reason": corrected, "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z",
-        })));
+        self.status().failed_change = object(json!({"verdict": "Corrected"}));
         self
     }
 
@@ -275,7 +272,7 @@ fn cases() -> Vec<(Case, &'static str, &'static str)> {
         (with(by_policy(), |case| case.readings.guards = Err("403".to_owned())), "", "CloudNativePG"),
         (by_policy().guarded("", json!({})), "blockingPod=shop/db-0", "spec.drain.force"),
         (by_hand().guarded("", json!({})), "", "spec.drain.force"),
-        (with(by_hand(), |case| case.status().conditions.push(object(json!({"type": "Healthy", "status": "False", "reason": "Unhealthy", "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"})))), "", "already not healthy: a"),
+        (with(by_hand(), |case| case.status().health = object(json!({"state": "Unhealthy", "since": "2026-01-01T00:00:00Z"}))), "", "already not healthy: a"),
         (reboot(), "", ""),
         (reboot().nodes("a", "b"), "lastHealthyNode=a", "because these are not ready: b"),
         (reboot().nodes("a c", "b"), "", ""),
@@ -875,9 +872,7 @@ fn an_unread_log_holds_only_a_machine_that_is_known_not_to_boot() {
     for (reason, want) in [("BreaksNextBoot", true), ("SettingNotApplied", false)] {
         let mut case = Case::new(on_a("reboot"));
         case.readings.next_boots = Err("why".to_owned());
-        case.status().conditions.push(object(json!({
-            "type": "ControllerWarning", "status": "True", "reason": reason, "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z",
-        })));
+        case.status().controller_warning = object(json!({"reason": reason, "message": ""}));
         let findings = case.in_the_plan();
         assert!(texts(&findings)[0].starts_with("not checked (why)"));
         assert_eq!(!consent(&findings).accept.is_empty(), want, "{reason}");

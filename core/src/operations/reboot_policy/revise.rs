@@ -5,16 +5,15 @@
 
 use super::{due_reboot, is_rolling, may_reboot, staged_change};
 use crate::common::time::elapsed;
-use crate::last_change::{
-    ChangeState, Content, Release, may_have_inherited_change, reboot_record, unproven_content,
-};
+use crate::earlier::change::may_have_inherited_change;
+use crate::last_change::{ChangeState, Content, Release, reboot_record, unproven_content};
 use crate::machines::change::gate;
 use crate::machines::testing::is_failing_after_boot;
 use crate::operations::entry_flag;
 use crate::operations::kinds::{MACHINES_MAX, canary, one_at_a_time};
 use crate::operations::steps::{StagedConfiguration, Step, window};
 use crate::operations::{CONSENT, OperationFacts, worker_first};
-use crate::talos::membership::{health, is_powered_off, is_ready, is_running, is_silent};
+use crate::talos::membership::{is_healthy, is_powered_off, is_ready, is_running, is_silent};
 use crate::{HasConditions as _, MachineExt as _, OperationExt as _};
 use ichor_crds::MachineOperationPhase::{Held, InProgress, Pending};
 use ichor_crds::conditions::{WAITING, machine::CLUSTER_TRANSITIONING};
@@ -196,8 +195,7 @@ fn may_go_on_without(
         // Release 0.4.0 counted a change as settled at the first healthy reading. The machine may
         // have failed after that, so check its health here.
         ChangeState::Settled => {
-            let is_healthy = health(machine).is_some_and(|healthy| healthy.status == "True");
-            is_healthy || have_followers_restaged(entry, cluster, facts)
+            is_healthy(machine) || have_followers_restaged(entry, cluster, facts)
         }
     }
 }

@@ -33,8 +33,7 @@ fn was_unhealthy_before_change(machine: &TalosMachine) -> bool {
     health(machine)
         .zip(last.unproven())
         .is_some_and(|(healthy, change)| {
-            healthy.status == "False"
-                && !change.may_explain_fault_since(healthy.last_transition_time.0)
+            !healthy.is_healthy() && !change.may_explain_fault_since(healthy.since.0)
         })
 }
 
@@ -66,8 +65,9 @@ pub(in crate::operations) fn may_still_fail(machine: &TalosMachine, task: &Task)
             changed_at.is_some_and(|since| is_within(limit, since))
         }
         // Without a trial, the machine has booted into a staged change.
-        ChangeState::Settling => health(machine)
-            .is_some_and(|healthy| is_within(trial_duration, healthy.last_transition_time.0)),
+        ChangeState::Settling => {
+            health(machine).is_some_and(|healthy| is_within(trial_duration, healthy.since.0))
+        }
         ChangeState::Settled | ChangeState::Staged | ChangeState::Unanswered => false,
     }
 }

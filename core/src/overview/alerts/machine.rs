@@ -2,13 +2,14 @@
 
 use super::operation::{late_machines, overdue_since};
 use super::{MachineState, State};
-use crate::last_change::{ChangeState, failed_patches, has_only_failed_try};
+use crate::earlier::change::has_only_failed_try;
+use crate::last_change::{ChangeState, failed_patches};
 use crate::machines::reboot_since;
 use crate::overview::activities::{Activities, Activity};
-use crate::talos::membership::{health, is_powered_off, ready};
+use crate::talos::membership::{is_powered_off, ready};
 use crate::{HasConditions as _, MachineExt as _, OperationExt as _};
 use ichor_crds::conditions::machine::{OUTSIDE_WINDOW, REJECTED};
-use ichor_crds::conditions::{CHANGE_FAILED, RECONCILING, STALLED, VOLUME_FAILED};
+use ichor_crds::conditions::{CHANGE_FAILED, HEALTHY, RECONCILING, STALLED, VOLUME_FAILED};
 use ichor_crds::{OperationPhase, TalosMachine, TalosOperation};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::Timestamp;
@@ -52,7 +53,7 @@ pub fn wait(machine: &TalosMachine) -> Option<Lasting<'_>> {
 /// `Ready` says why.
 pub fn sickness(machine: &TalosMachine) -> Option<Lasting<'_>> {
     let is_member = machine.is_approved() && machine.node_name().is_some();
-    let condition = health(machine).or_else(|| ready(machine))?;
+    let condition = machine.condition(HEALTHY).or_else(|| ready(machine))?;
     (is_member && condition.status != "True").then(|| Lasting::of(condition))
 }
 

@@ -26,8 +26,8 @@ const WITHOUT_STEP: [WithoutStep; 11] = [
     WithoutStep {
         source: "types",
         remedy_in_message: "ServersUnreachable SnapshotMissing Stale UnmanagedNodes",
-        never_asks: "AwaitingPodNetwork ChangeAssessed ChangeFailed ChangeInherited Cilium Complete EtcdHasLeader EtcdWiped \
-            Failed FailedChecks FailedPatches HadNoNameServer Healthy InstallerFailed MachineOff \
+        never_asks: "AwaitingPodNetwork ChangeFailed Cilium Complete EtcdHasLeader EtcdWiped \
+            Failed FailedChecks FailedPatches Healthy InstallerFailed MachineOff \
             MainsPower NeedsManualAction NeedsReboot Overdue Ready Reconciling Removal Replaces \
             RolloutBlocked Shutdown Stalled StoreInCluster UnsafeToReboot UPSWarning UUIDMismatch \
             Waiting WorkerFirst",

@@ -251,7 +251,7 @@ fn unfinished_change(machine: &TalosMachine, last: &LastChange, now: Timestamp) 
             return None;
         }
         // The settle time starts again when the machine recovers.
-        let healthy_since = health(machine).map(|healthy| healthy.last_transition_time.0);
+        let healthy_since = health(machine).map(|healthy| healthy.since.0);
         let since = changed_at(machine, last).max(healthy_since);
         let until = after(since.unwrap_or(now), SETTLE_TIME, now);
         return Some(Change::OnTrial { until });
@@ -270,7 +270,7 @@ fn unfinished_change(machine: &TalosMachine, last: &LastChange, now: Timestamp) 
     if machine.config_hash() != machine.applied_hash() {
         return (!needs_person && last.reboot.is_none()).then_some(Change::Unsent);
     }
-    let broken_since = health(machine)?.last_transition_time.0;
+    let broken_since = health(machine)?.since.0;
     let applied = just_applied?;
     if applied > broken_since {
         let until = after(applied, RESTART_PERIOD.unsigned_abs(), now);

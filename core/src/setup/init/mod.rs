@@ -227,7 +227,7 @@ fn next_step(facts: &Facts<'_>, index: usize, member: &Member, seen: &Seen) -> O
             ..
         }) => Some(Step::Wait(format!(
             "{name}: {}, and run the command again",
-            crate::machines::describe_failed_installation(why, *etcd)
+            crate::machines::describe_failed_installation(why, *etcd != Etcd::NotRead)
         ))),
         Seen::Configured(seen) => match seen.etcd {
             Etcd::Absent => Some(bootstrap_step(facts, index, name)),

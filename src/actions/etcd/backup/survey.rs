@@ -413,11 +413,7 @@ fn check_keys(
         "the secrets bundle lacks the token issuers of this snapshot. Add --bundle with a complete one ({COMPLETE_BUNDLE})"
     );
     for machine in remaining {
-        if let Some(lacks) = machine
-            .status
-            .as_ref()
-            .and_then(|status| lacking(new, &status.cluster_settings))
-        {
+        if let Some(lacks) = encryption::reported(machine).and_then(|record| lacking(new, record)) {
             bail!(
                 "the secrets bundle lacks what {} runs: {lacks}. Add --bundle with a complete one ({COMPLETE_BUNDLE})",
                 machine.label()
@@ -434,12 +430,13 @@ fn set_status_from_configuration(machine: &mut TalosMachine, configuration: Opti
     let addresses = config.iter().flat_map(network::virtual_addresses);
     let status = machine.status.get_or_insert_default();
     status.virtual_addresses = addresses.map(|address| address.to_string()).collect();
-    status.cluster_settings = config.iter().flat_map(encryption::report).collect();
+    status.cluster_settings.clear();
+    status.encryption = config.as_ref().and_then(encryption::report);
     // Leave out whether the machine has the provider `identity`. Whether unencrypted objects exist
     // after the restore depends only on the snapshot.
-    status
-        .cluster_settings
-        .retain(|entry| entry.setting != encryption::IDENTITY);
+    if let Some(record) = &mut status.encryption {
+        record.identity = None;
+    }
 }
 
 /// Returns the TalosMachine of a member, with `address` as its endpoint and without a status. The

@@ -25,7 +25,7 @@ pub(super) enum Cause {
     UnknownSettings,
     /// Ichor has never seen the machine run what its objects declare.
     UnknownMachine,
-    /// This release of Ichor renders the same objects differently than an earlier release did.
+    /// The objects are unchanged, but an upgrade of Ichor has changed their render.
     NewRelease,
     /// The update could cut off the cluster.
     Risky,

@@ -5,7 +5,6 @@ use super::world::World;
 use crate::last_change::ChangeState;
 use crate::last_change::is_trying;
 use crate::machines::Stored;
-use ichor_crds::conditions::CHANGE_INHERITED;
 use ichor_crds::{TalosMachine, TalosMachineStatus, TalosOperation};
 
 /// The record of a call whose outcome is not stored yet.
@@ -93,9 +92,7 @@ impl World {
         mut status: TalosMachineStatus,
     ) -> anyhow::Result<()> {
         if self.inherits_changes {
-            status
-                .conditions
-                .retain(|condition| condition.type_ != CHANGE_INHERITED);
+            status.inherited.change = status.has_open_change().then_some(true);
         }
         let is_late = self.fault(Fault::Stale(index, self.serving), 15);
         anyhow::ensure!(

@@ -467,8 +467,9 @@ fn a_pause_or_a_manual_policy_ends_a_drain_that_awaits_a_verdict() {
 
 #[test]
 fn an_inherited_staged_change_stays_inherited_until_an_edit() {
-    let is_inherited =
-        |world: &World| crate::last_change::may_have_inherited_change(&world.machines[3].object);
+    let is_inherited = |world: &World| {
+        crate::earlier::change::may_have_inherited_change(&world.machines[3].object)
+    };
     let mut world = World::new(0);
     world.inherits_changes = true;
     world.happen(Event::Edit(Setting::Env, Value::Good));

@@ -13,7 +13,7 @@ mod waiting;
 pub(super) use turn::awaits_correction;
 pub use turn::{Intent, Rank, Turn};
 
-use crate::last_change::{ChangeState, Failure, LastChange, try_record};
+use crate::last_change::{ChangeState, Failure, try_record};
 use crate::machines::change::defects::may_not_boot;
 use crate::machines::change::servers::may_lack_servers;
 use crate::machines::change::verdict::is_silent_or_unhealthy;
@@ -62,8 +62,10 @@ impl Rollout {
             if let Some(current) = Current::resumed(machine, at, now) {
                 rollout.current.insert(machine.name_any(), current);
             }
-            if let Some(change) = LastChange::of(machine).rebooted_by {
-                rollout.outcomes.insert(change, Outcome::Rebooted);
+            if let Some(status) = &machine.status
+                && let Some(change) = &status.rebooted_by_change
+            {
+                rollout.outcomes.insert(change.clone(), Outcome::Rebooted);
             }
         }
         rollout
@@ -73,12 +75,10 @@ impl Rollout {
     pub fn record(&self, machine: &str, status: &mut TalosMachineStatus, at: Timestamp) {
         let current = self.current.get(machine);
         let current = current.or_else(|| self.followers.get(machine));
-        LastChange::edit(status, |last| {
-            last.trial = current.map(|current| Box::new(current.to_record(last, at)));
-            if let Some(change) = self.rebooted.get(machine) {
-                last.rebooted_by = Some(change.clone());
-            }
-        });
+        status.trial = current.map(|current| Box::new(current.to_record(status, at)));
+        if let Some(change) = self.rebooted.get(machine) {
+            status.rebooted_by_change = Some(change.clone());
+        }
     }
 
     /// Whether a machine is being changed on its own.

@@ -5,8 +5,8 @@ use super::turn::Turn;
 use crate::MachineExt as _;
 use crate::common::time::{elapsed, truncate_to_seconds};
 use crate::last_change::{
-    ChangeState, LastChange, has_failed_try, is_active, is_trying, reboot_record, trial_record,
-    try_record, unproven_content,
+    ChangeState, has_failed_try, is_active, is_trying, reboot_record, trial_record, try_record,
+    unproven_content,
 };
 use crate::machines::change::defects::{Usability, usability};
 use crate::machines::change::reboot::{has_inherited_record, was_requested};
@@ -118,13 +118,17 @@ impl Current {
     }
 
     /// Returns the record for a status of the machine. For a worker in a batch it never changes, so it needs no write of its own.
-    pub(super) fn to_record(&self, last: &LastChange, at: Timestamp) -> TrialRecord {
+    pub(super) fn to_record(
+        &self,
+        status: &ichor_crds::TalosMachineStatus,
+        at: Timestamp,
+    ) -> TrialRecord {
         let turn = &self.turn;
         let change = Some(turn.change.clone());
-        let before = last.trial.as_ref().filter(|it| it.change == change);
+        let before = status.trial.as_ref().filter(|it| it.change == change);
         let started_at = before.and_then(|it| it.started_at.clone());
         let is_suspect =
-            self.would_explain_reboot() && !last.reboot.as_deref().is_some_and(is_active);
+            self.would_explain_reboot() && !status.reboot.as_deref().is_some_and(is_active);
         TrialRecord {
             change,
             started_at: started_at.or_else(|| Some(Time(truncate_to_seconds(at)))),

@@ -2,8 +2,8 @@
 //! cluster misses least [order-by-harm].
 
 use crate::last_change::ChangeState;
-use crate::talos::membership::health;
-use ichor_crds::conditions::health::UNHEALTHY;
+use crate::talos::membership::{health, is_healthy};
+use ichor_crds::HealthState;
 use ichor_crds::{MachineRole, TalosMachine};
 
 /// A machine that is being changed, or is about to be.
@@ -92,12 +92,12 @@ impl Turn {
             }
             Intent::Nothing => false,
         };
-        precedes && may_take_change && health(other).is_some_and(|healthy| healthy.status == "True")
+        precedes && may_take_change && is_healthy(other)
     }
 }
 
 /// Whether a machine responds, and is still broken by a failed change.
 pub(in crate::machines::upkeep) fn awaits_correction(machine: &TalosMachine) -> bool {
     ChangeState::of(machine).is_judged()
-        && health(machine).is_some_and(|healthy| healthy.reason == UNHEALTHY)
+        && health(machine).is_some_and(|health| health.state == HealthState::Unhealthy)
 }

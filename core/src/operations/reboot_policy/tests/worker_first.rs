@@ -27,8 +27,10 @@ impl Site {
 
     fn set_condition(&mut self, name: &str, kind: &str, value: bool, reason: &str) {
         let now = self.snapshot.now;
-        let status = self.machine(name).status.get_or_insert_default();
+        let machine = self.machine(name);
+        let status = machine.status.get_or_insert_default();
         condition(&mut status.conditions, kind, value, reason, "", None, now);
+        *machine = crate::earlier::tests::overwritten(machine);
     }
 
     fn record_change(&mut self, name: &str, section: &str) {

@@ -400,13 +400,13 @@ fn a_machine_stops_only_after_the_verdict_on_its_change() {
     let failed = with("unprovenChange", json!({"parts": [], "undone": true}));
     let reverted = with("unprovenChange", Value::Null);
     let passed = with("trial", Value::Null);
-    let not_ready = |healthy: &str, since: i64| {
+    let not_ready = |state: &str, since: i64| {
         let mut status = on_trial(json!({}));
-        status["conditions"] = json!([{"type": "Healthy", "status": healthy, "reason": "", "message": "", "lastTransitionTime": at(since)}]);
+        status["health"] = json!({"state": state, "since": at(since)});
         status
     };
-    let sick = not_ready("False", 80);
-    let (without_cni, restarting) = (not_ready("True", 80), not_ready("False", 95));
+    let sick = not_ready("Unhealthy", 80);
+    let (without_cni, restarting) = (not_ready("Healthy", 80), not_ready("Unhealthy", 95));
     let without_quorum = on_trial(json!({"wasReady": true, "repairs": true}));
     let (soon, late) = (Duration::ZERO, LIMITS.overdue);
     // The last column: whether a reboot, a rolling reboot, a power-off and a reset wait.

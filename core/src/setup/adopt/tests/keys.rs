@@ -78,7 +78,7 @@ fn a_plain_bundle_stops_a_change_and_a_new_control_plane() {
         let new = objects.render(None, &plain("v1.14")).expect("a configuration");
         let recorded = crate::backup::RecordedKeys::of(&members[0].config).expect("keys");
         assert_eq!(recorded.loses_issuers(&new), patch == ISSUER);
-        let found = encryption::lacking(&new, &encryption::report(&members[0].config));
+        let found = encryption::lacking(&new, &encryption::report(&members[0].config).expect("keys"));
         assert!(found.is_some_and(|text| text.starts_with(lacks)), "{lacks}: {found:?}");
         let [old, complete] = [plain("v1.14"), secrets(&members)].map(|secrets| Keys::of_bundle(&secrets));
         assert_eq!((old.hash(), old.encryption_hash()), (complete.hash(), complete.encryption_hash()));

@@ -154,7 +154,7 @@ fn check(case: &str, members: &[Member; 2]) {
         .object
         .status
         .get_or_insert_default()
-        .cluster_settings
+        .encryption
         .clone_from(&reported);
     let exported = Secrets::parse(&secrets(members).to_yaml()).expect("a bundle");
     assert_eq!(
@@ -175,7 +175,7 @@ fn check(case: &str, members: &[Member; 2]) {
     );
     assert_eq!(Issuers::of(&control_plane), Issuers::of(runs), "{case}");
     assert_eq!(
-        encryption::lacking(&control_plane, &reported),
+        encryption::lacking(&control_plane, &reported.unwrap_or_default()),
         None,
         "{case}"
     );

@@ -1,21 +1,15 @@
-//! Interprets the records that only earlier releases of Ichor have written.
-//!
-//! `codec` handles two more old forms: a change that lists whole sections, and the verdict
-//! `CorrectedInPart`.
+//! Interprets the records of a machine's last change that only earlier releases have written.
 
-use super::{ChangeState, has_failed_try, is_active, reboot_record, trial_record};
-use crate::HasConditions as _;
-use ichor_crds::conditions::CHANGE_INHERITED;
-use ichor_crds::{TalosMachine, TalosMachineStatus, condition};
-use k8s_openapi::jiff::Timestamp;
+use crate::last_change::{
+    ChangeState, ID_LENGTH, has_failed_try, is_active, reboot_record, trial_record,
+};
+use ichor_crds::{TalosMachine, TalosMachineStatus};
+use ichor_machineconfig::Part;
 use serde_json::Value;
-
-/// Length of the ID of a change. The IDs of releases up to 0.4.0 are longer.
-pub const ID_LENGTH: usize = 16;
 
 /// Whether a machine was rebooted without a TalosOperation, as releases up to 0.3.0 did. The reboot
 /// may have ended.
-pub fn has_inherited_reboot(machine: &TalosMachine) -> bool {
+pub(crate) fn has_inherited_reboot(machine: &TalosMachine) -> bool {
     reboot_record(machine).is_some_and(|reboot| {
         reboot.operation.is_none() && is_active(reboot) && reboot.recorded_at.is_some()
     })
@@ -23,7 +17,7 @@ pub fn has_inherited_reboot(machine: &TalosMachine) -> bool {
 
 /// Whether a machine may have been rebooted without a TalosOperation. This is
 /// [`has_inherited_reboot`] for a status that cannot be parsed.
-pub fn may_have_inherited_reboot(status: &Value) -> bool {
+pub(crate) fn may_have_inherited_reboot(status: &Value) -> bool {
     let reboot = &status["reboot"];
     reboot["operation"].is_null()
         && !reboot["drainStartedAt"].is_null()
@@ -34,7 +28,7 @@ pub fn may_have_inherited_reboot(status: &Value) -> bool {
 ///
 /// Releases up to 0.3.0 recorded the boot before they sent the configuration, and had no ID of the
 /// change. Such a record counts only if it has Talos's response.
-pub fn is_staged_on(machine: &TalosMachine, boot_id: &str) -> bool {
+pub(crate) fn is_staged_on(machine: &TalosMachine, boot_id: &str) -> bool {
     reboot_record(machine).is_some_and(|reboot| {
         let is_answered =
             reboot.recorded_at.is_none() || reboot.accepted_at.is_some() || reboot.change.is_some();
@@ -43,15 +37,21 @@ pub fn is_staged_on(machine: &TalosMachine, boot_id: &str) -> bool {
 }
 
 /// Returns the ID of the change in a trial that a release up to 0.4.0 has begun. Those releases
-/// recorded no parts, so only this ID identifies the change.
-pub fn inherited_trial(machine: &TalosMachine) -> Option<&str> {
+/// recorded no parts, so only this ID identifies the change. It is longer than today's IDs.
+pub(crate) fn inherited_trial(machine: &TalosMachine) -> Option<&str> {
     let id = trial_record(machine)?.change.as_deref()?;
     (id.len() > ID_LENGTH).then_some(id)
 }
 
+/// Returns the parts of an update that make up an inherited ID. Releases up to 0.10.0 left out the
+/// tags.
+pub(crate) fn parts_of_inherited_id(parts: &[Part]) -> impl Iterator<Item = &Part> {
+    parts.iter().filter(|part| !part.is_tag())
+}
+
 /// Whether `status.networkTry` has a failed try, but `status.unprovenChange` is missing. Releases
 /// up to 0.4.0 left such a status.
-pub fn has_only_failed_try(machine: &TalosMachine) -> bool {
+pub(crate) fn has_only_failed_try(machine: &TalosMachine) -> bool {
     has_failed_try(machine) && ChangeState::of(machine) == ChangeState::Settled
 }
 
@@ -60,20 +60,17 @@ pub fn has_only_failed_try(machine: &TalosMachine) -> bool {
 /// In a few states after a failure, those releases waited for a person, whereas Ichor now reboots or
 /// installs a machine. An inherited change keeps that wait, because upgrading Ichor must not change
 /// a machine.
-pub fn may_have_inherited_change(machine: &TalosMachine) -> bool {
-    machine.condition(CHANGE_INHERITED).is_none()
+pub(crate) fn may_have_inherited_change(machine: &TalosMachine) -> bool {
+    machine
+        .status
+        .as_ref()
+        .is_some_and(|status| status.inherited.change == Some(true))
 }
 
-/// Records that this release stages or tries a change, which ends [`may_have_inherited_change`].
-pub fn note_own_change(status: &mut TalosMachineStatus, now: Timestamp) {
-    let text = "Ichor 0.10.0 or later has staged or tried a change";
-    condition(
-        &mut status.conditions,
-        CHANGE_INHERITED,
-        false,
-        CHANGE_INHERITED,
-        text,
-        None,
-        now,
-    );
+/// Ends [`may_have_inherited_change`] once the status has no record of a change. Staging or trying
+/// another change ends it, too.
+pub(crate) fn forget_ended_change(status: &mut TalosMachineStatus) {
+    if !status.has_open_change() {
+        status.inherited.change = None;
+    }
 }
