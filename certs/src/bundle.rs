@@ -54,12 +54,15 @@ pub enum BundleError {
     /// The text is not YAML with the structure of a bundle.
     #[error(
         "the secrets bundle is not a file of talosctl gen secrets{}; store the file unchanged. For a machine configuration, run ichor config bundle first",
-        .line.map(|line| format!(" (line {line})")).unwrap_or_default()
+        .line.map(|line| format!(" (invalid YAML near line {line})")).unwrap_or_default()
     )]
     NotABundle {
         /// Line of the first error, if known.
         line: Option<u64>,
     },
+    /// The text has more than one document that is not empty.
+    #[error("the secrets bundle has several YAML documents; keep only the one of this cluster")]
+    SeveralDocuments,
     /// The text is a machine configuration.
     #[error(
         "the secrets bundle is a machine configuration; create a bundle from it with ichor config bundle FILE --out secrets.yaml"

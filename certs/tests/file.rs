@@ -3,6 +3,7 @@
 
 use crate::common::golden;
 use ichor_certs::SecretsBundle;
+use ichor_certs::bundle::BundleError;
 use ichor_certs::file::{self, FileError, MAX_BYTES};
 
 const ENCRYPTED: &str = "ENC[AES256_GCM,data:c2VjcmV0,iv:aXY=,tag:dGFn,type:str]";
@@ -14,48 +15,29 @@ fn utf16(text: &str, bytes: fn(u16) -> [u8; 2]) -> Vec<u8> {
 /// The same text as different programs save it.
 fn encodings(text: &str) -> Vec<Vec<u8>> {
     let windows = text.replace('\n', "\r\n");
-    let texts = [text.to_owned(), format!("\u{feff}{windows}"), windows];
-    let all = texts.iter().flat_map(|text| {
-        let (little, big) = (utf16(text, u16::to_le_bytes), utf16(text, u16::to_be_bytes));
-        [text.as_bytes().to_vec(), little, big]
-    });
-    all.collect()
+    let marked = format!("\u{feff}{windows}");
+    vec![
+        utf16(&marked, u16::to_le_bytes),
+        utf16(&marked, u16::to_be_bytes),
+        marked.into(),
+        windows.into(),
+        text.into(),
+    ]
 }
 
 #[test]
 fn every_encoding_gives_the_same_text() {
-    let text = "# Zürich 🏔\na: |\n  one\n\n  two\n";
+    let text = "# Zürich 🏔 \u{fffd}\na: |\n  one\n\n  two\n";
     for bytes in encodings(text) {
         assert_eq!(*file::read(&bytes).expect("text"), text, "{bytes:?}");
     }
 }
 
 #[test]
-fn empty_documents_become_comments() {
-    for (text, want) in [
-        ("a: 1\n---\n", "a: 1\n#\n"),
-        ("a: 1\n---", "a: 1\n#\n"),
-        ("---\n# one\n---\na: 1\n", "#\n# one\n---\na: 1\n"),
-        (
-            "a: 1\n--- # two\n\n...\n---\nb: 2",
-            "a: 1\n#\n#\n#\n---\nb: 2",
-        ),
-        ("null\n---\na: 1\n", "#\n---\na: 1\n"),
-        ("a: |+\n  x\n---\n\n  # y\n", "a: |+\n  x\n#\n#\n  # y\n"),
-        ("a: 1\n\u{feff}---\nb: 2\n", "a: 1\n---\nb: 2\n"),
-    ] {
-        assert_eq!(*file::read(text.as_bytes()).expect(text), want);
-    }
-    for text in [
-        "",
-        "---\na: 1\n...\n",
-        "--- {a: 1}\n",
-        "--- |\n# text\n",
-        "a: |\n  ---\n  ---\n",
-        "a: 1\n----\n",
-    ] {
-        assert_eq!(*file::read(text.as_bytes()).expect(text), text);
-    }
+fn concatenated_files_lose_all_their_byte_order_marks() {
+    let text = "\u{feff}a: 1\r\n\u{feff}---\r\nb: 2\r\n";
+    let read = file::read(text.as_bytes()).expect("text");
+    assert_eq!(*read, "a: 1\n---\nb: 2\n");
 }
 
 #[test]
@@ -68,6 +50,8 @@ fn what_is_not_text_is_refused_with_its_line() {
         (b"\xff\xfe\x00\x00a\x00\x00\x00", 1),
         (b"\xff\xfe\n\x00\x00\xd8", 2),
         (&cut, 3),
+        (&utf16("a: 1", u16::to_le_bytes), 1),
+        (&utf16("a: 1", u16::to_be_bytes), 1),
     ] {
         assert_eq!(file::read(bytes), Err(FileError::NotText { line }));
     }
@@ -76,23 +60,10 @@ fn what_is_not_text_is_refused_with_its_line() {
 }
 
 #[test]
-fn damage_from_pasting_is_named() {
-    for (text, want) in [
-        (
-            "```yaml\na: 1\n```\n",
-            "line 1 of the file has a code fence",
-        ),
-        ("a:\n\tb: 1\n", "line 2 of the file has a tab"),
-        (
-            "a:\n  b:\u{a0}1\n  c: 2\n",
-            "line 2 of the file has a no-break space",
-        ),
-    ] {
-        let said = file::read(text.as_bytes()).expect_err(text).to_string();
-        assert!(said.starts_with(want), "{said}");
-    }
-    for text in ["a: |\n  x\n  \ty:\u{a0}z\n  ```\n", "a: [\n"] {
-        assert_eq!(*file::read(text.as_bytes()).expect(text), text);
+fn a_syntax_error_in_a_bundle_is_reported_with_its_line() {
+    for (text, line) in [("```yaml\na: 1\n```\n", 1), ("a:\n\tb: hunter2\n", 2)] {
+        let error = SecretsBundle::parse(text.as_bytes()).expect_err(text);
+        assert_eq!(error, BundleError::NotABundle { line: Some(line) });
     }
 }
 
@@ -118,7 +89,12 @@ fn a_file_is_encrypted_if_one_of_its_values_is() {
 fn a_bundle_is_read_however_it_was_saved() {
     let text = golden("v1.14.yaml");
     let want = SecretsBundle::validate(text.as_bytes()).expect("a bundle");
-    for text in [format!("{text}---\n"), format!("---\n# prod\n---\n{text}")] {
+    for text in [
+        format!("{text}---\n"),
+        format!("{text}--- # end\n...\n---"),
+        format!("---\n# prod\n---\n{text}"),
+        format!("null\n---\n{text}"),
+    ] {
         for bytes in encodings(&text) {
             let bundle = SecretsBundle::parse(&bytes).expect("a bundle");
             assert_eq!(
@@ -128,5 +104,6 @@ fn a_bundle_is_read_however_it_was_saved() {
         }
     }
     let two = format!("{text}---\n{}", golden("v1.9.yaml"));
-    SecretsBundle::parse(two.as_bytes()).expect_err("two bundles");
+    let error = SecretsBundle::parse(two.as_bytes()).expect_err("two bundles");
+    assert_eq!(error, BundleError::SeveralDocuments);
 }

@@ -3,7 +3,8 @@
 mod quantity;
 mod url;
 
-pub(crate) use quantity::{bytes, comparison, duration, is_percentage};
+pub use quantity::size_comparison;
+pub(crate) use quantity::{bytes, duration, is_percentage};
 pub(crate) use url::{host, is_url, merge_urls};
 
 use crate::schema::{self, Leaf, Type};

@@ -56,6 +56,7 @@ pub use entries::Issuers;
 pub use error::Error;
 pub use inventory::{Inventory, Part};
 pub use keys::Keys;
+pub use leaf::size_comparison;
 pub use merged::MergedField;
 pub use node::NodeChanges;
 pub use patch::{MergeConflict, Patch, RankedPatch, merge_conflicts};

@@ -184,7 +184,8 @@ struct Bundle(Vec<Node>);
 
 impl Bundle {
     fn node(&self, field: &'static str) -> Option<&Node> {
-        field.split('.').try_fold(self.0.first()?, entry)
+        let document = self.0.iter().find(|node| !node.is_null())?;
+        field.split('.').try_fold(document, entry)
     }
 
     /// A mapping or a list is an error, because it must not count as absent.

@@ -26,6 +26,15 @@ fn other_spellings_are_read() {
 }
 
 #[test]
+fn empty_documents_around_a_bundle_are_ignored() {
+    let bundle = golden("v1.13/secrets.yaml");
+    let want = Objects::new("v1.13", "controlplane");
+    let mut objects = Objects::new("v1.13", "controlplane");
+    objects.secrets = Secrets::parse(&format!("---\n# prod\n---\n{bundle}---\n")).unwrap();
+    assert_eq!(objects.render(), want.render());
+}
+
+#[test]
 fn errors_name_the_field_and_no_value() {
     let bundle = golden("v1.13/secrets.yaml");
     let field = |name: &str| {

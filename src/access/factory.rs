@@ -69,11 +69,15 @@ impl Factory {
     /// Creates a client for the factory at `url`, which must not end with a slash.
     pub fn new(url: &str, allow_local_addresses: bool) -> Result<Self, FactoryError> {
         let url = url.to_owned();
-        let client = if endpoint::may_dial(host_of(&url), allow_local_addresses) {
-            http::client(None, allow_local_addresses, TIMEOUT)
-                .map_err(|why| format!("cannot be dialled: {why}"))
-        } else {
-            Err("has a local address, which requires --allow-local-addresses".to_owned())
+        let client = match host_of(&url) {
+            Some(host) if endpoint::may_dial(&host, allow_local_addresses) => {
+                http::client(None, allow_local_addresses, TIMEOUT)
+                    .map_err(|why| format!("cannot be dialled: {why}"))
+            }
+            Some(_) => {
+                Err("has a local address, which requires --allow-local-addresses".to_owned())
+            }
+            None => Err("is not a valid URL; correct spec.imageFactory".to_owned()),
         };
         match client {
             Ok(client) => Ok(Self { url, client }),

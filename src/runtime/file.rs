@@ -35,7 +35,7 @@ pub fn is_standard_input(path: &Path) -> bool {
 }
 
 /// Reads a YAML file and decodes it with [`file::read`], which refuses a file that is too large,
-/// encrypted, or damaged by pasting.
+/// not text, or encrypted.
 pub fn read(path: &Path) -> io::Result<String> {
     decode(&read_limited(File::open(path)?)?)
 }

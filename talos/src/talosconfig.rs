@@ -18,6 +18,11 @@ pub enum TalosconfigError {
         /// Line of the first error, if known.
         line: Option<u64>,
     },
+    /// The text has more than one document that is not empty.
+    #[error(
+        "the talosconfig has several YAML documents; keep one, or join them with talosctl config merge"
+    )]
+    SeveralDocuments,
     /// There are no contexts.
     #[error("the talosconfig has no contexts")]
     NoContexts,
@@ -104,14 +109,17 @@ impl Talosconfig {
     pub fn parse(text: &str) -> Result<Self, TalosconfigError> {
         let text = file::decode(text.as_bytes());
         let text = text.map_err(|_| TalosconfigError::NotATalosconfig { line: None })?;
-        let parsed: Self = serde_saphyr::from_str(&text).map_err(|fault| {
+        let mut documents: Vec<Self> = serde_saphyr::from_multiple(&text).map_err(|fault| {
             let line = fault.location().map(|location| location.line());
             TalosconfigError::NotATalosconfig { line }
         })?;
-        if parsed.contexts.is_empty() {
-            return Err(TalosconfigError::NoContexts);
+        if documents.len() > 1 {
+            return Err(TalosconfigError::SeveralDocuments);
         }
-        Ok(parsed)
+        documents
+            .pop()
+            .filter(|parsed| !parsed.contexts.is_empty())
+            .ok_or(TalosconfigError::NoContexts)
     }
 
     /// The names of all contexts.

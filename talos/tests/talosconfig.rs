@@ -35,6 +35,16 @@ fn refused(text: &str, context: Option<&str>) -> TalosconfigError {
 }
 
 #[test]
+fn only_empty_documents_may_accompany_a_talosconfig() {
+    let text = good();
+    let padded = format!("---\n# prod\n---\n{text}---\n");
+    let config = Talosconfig::parse(&padded).expect("parses");
+    assert_eq!(config.contexts(), ["prod"]);
+    let two = format!("{text}---\n{text}");
+    assert_eq!(refused(&two, None), TalosconfigError::SeveralDocuments);
+}
+
+#[test]
 fn contexts_are_chosen_by_name_or_by_selection() {
     let text = good();
     let config = Talosconfig::parse(&text).expect("parses");

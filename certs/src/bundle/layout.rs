@@ -17,16 +17,19 @@ impl Layout {
     /// Parses a file. The error of the YAML parser is dropped, because it quotes secrets.
     pub(super) fn read(bytes: &[u8]) -> Result<Self, BundleError> {
         let text = file::decode(bytes).map_err(|_| BundleError::NotABundle { line: None })?;
-        let tree: Tree = serde_saphyr::from_str(&text).map_err(|fault| {
+        let mut documents: Vec<Tree> = serde_saphyr::from_multiple(&text).map_err(|fault| {
             let line = fault.location().map(|location| location.line());
             BundleError::NotABundle { line }
         })?;
-        if !matches!(tree, Tree::Map(_)) {
-            return Err(BundleError::NotABundle { line: None });
-        }
-        if tree.get("machine").is_some() {
+        if documents.iter().any(|tree| tree.get("machine").is_some()) {
             return Err(BundleError::MachineConfiguration);
         }
+        if documents.len() > 1 {
+            return Err(BundleError::SeveralDocuments);
+        }
+        let Some(tree @ Tree::Map(_)) = documents.pop() else {
+            return Err(BundleError::NotABundle { line: None });
+        };
         Ok(Self(tree))
     }
 

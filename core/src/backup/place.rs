@@ -30,12 +30,15 @@ pub fn is_inside<'a>(
         // A volume is always in the cluster in which Ichor runs.
         return is_own_cluster;
     };
-    let host = host_of(&s3.endpoint).trim_end_matches('.');
+    let Some(host) = host_of(&s3.endpoint) else {
+        return false;
+    };
+    let host = host.trim_end_matches('.');
     // A Service is reached by its bare name, or as `NAME.NAMESPACE.svc`.
     let is_service =
         !host.contains(['.', ':']) || host.split('.').skip(2).any(|label| label == "svc");
     let mut addresses = machines.into_iter().flat_map(addresses);
     (is_own_cluster && is_service)
-        || host == host_of(&cluster.spec.endpoint)
+        || host_of(&cluster.spec.endpoint).as_deref() == Some(host)
         || addresses.any(|address| address.to_string() == host)
 }

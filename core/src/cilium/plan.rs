@@ -283,9 +283,10 @@ fn values_for_talos(request: Request<'_>, running: Option<&BTreeMap<String, Stri
         .rsplit_once(':')
         .and_then(|(_, port)| port.parse().ok())
         .unwrap_or(443);
+    let host = host_of(endpoint).unwrap_or_default();
     let (host, port) = control_plane
         .prism
-        .map_or((host_of(endpoint), port), |port| ("localhost", port));
+        .map_or((host.as_str(), port), |port| ("localhost", port));
     values["k8sServiceHost"] = host.into();
     values["k8sServicePort"] = port.to_string().into();
     values["kubeProxyReplacement"] = (!control_plane.installs("kube-proxy")).into();

@@ -19,7 +19,7 @@ const NAMES_MAX: usize = 64;
 /// the remembered VIP. If the endpoint is a host name, it could resolve to any VIP, so Ichor takes
 /// the VIP that most control planes have.
 pub fn observe(cluster: &TalosCluster, control_planes: &[&TalosMachine]) -> Option<EndpointVip> {
-    let host: Option<IpAddr> = host_of(&cluster.spec.endpoint).parse().ok();
+    let host: Option<IpAddr> = host_of(&cluster.spec.endpoint).and_then(|host| host.parse().ok());
     let serves_endpoint = |address: &&String| host.is_none() || address.parse().ok() == host;
     let holders = |address: &str| {
         let mut names: Vec<String> = control_planes
@@ -98,7 +98,7 @@ pub fn missing_in_restore(
     patches: &[TalosConfigPatch],
     control_planes: &[TalosMachine],
 ) -> Option<String> {
-    let host: IpAddr = host_of(&cluster.spec.endpoint).parse().ok()?;
+    let host: IpAddr = host_of(&cluster.spec.endpoint)?.parse().ok()?;
     let address = host.to_string();
     let is_vip = patches
         .iter()

@@ -85,20 +85,29 @@ pub fn hash(text: &str) -> String {
     format!("{:x}", Sha256::digest(text))
 }
 
-/// Returns the host of a URL, without the brackets of an IPv6 address.
-pub fn host_of(url: &str) -> &str {
-    let rest = url.split_once("://").map_or(url, |it| it.1);
-    let host = rest.split('/').next().unwrap_or_default();
-    let host = host
-        .rsplit_once(':')
-        .filter(|it| !it.1.ends_with(']'))
-        .map_or(host, |it| it.0);
-    host.trim_matches(['[', ']'])
+/// Returns the host of a URL, without the brackets of an IPv6 address; `None` for an invalid URL.
+pub fn host_of(url: &str) -> Option<String> {
+    let url: http::Uri = url.parse().ok()?;
+    Some(url.host()?.trim_matches(['[', ']']).to_owned())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_host_of_a_url_has_no_port_and_no_brackets() {
+        for (url, want) in [
+            ("https://10.5.0.2:6443", Some("10.5.0.2")),
+            ("https://Api.example/a:b", Some("Api.example")),
+            ("https://[fd00::2]:6443/", Some("fd00::2")),
+            ("https://[fd00::2]", Some("fd00::2")),
+            ("https://a example", None),
+            ("", None),
+        ] {
+            assert_eq!(host_of(url).as_deref(), want, "{url}");
+        }
+    }
 
     #[test]
     fn a_text_that_is_cut_says_how_much_is_missing() {

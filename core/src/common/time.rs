@@ -2,6 +2,7 @@
 
 pub mod cron;
 
+use jiff::fmt::friendly::{Spacing, SpanPrinter};
 use jiff::{Span, SpanRelativeTo, Timestamp, Unit};
 use std::time::Duration;
 
@@ -31,18 +32,10 @@ pub fn parse_duration(text: &str) -> Result<Duration, String> {
 
 /// Formats the whole seconds of a duration for a spec, such as `1h30m`.
 pub fn format_duration(duration: Duration) -> String {
-    let seconds = duration.as_secs();
-    let parts = [
-        (seconds / 3600, "h"),
-        (seconds / 60 % 60, "m"),
-        (seconds % 60, "s"),
-    ];
-    parts
-        .into_iter()
-        .filter(|(number, _)| *number > 0)
-        .map(|(number, unit)| format!("{number}{unit}"))
-        .collect::<Vec<_>>()
-        .concat()
+    let whole_seconds = Duration::from_secs(duration.as_secs());
+    SpanPrinter::new()
+        .spacing(Spacing::None)
+        .unsigned_duration_to_string(&whole_seconds)
 }
 
 /// Returns the time between `since` and `now`, or zero if a clock change has put `since` after

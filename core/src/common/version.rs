@@ -144,6 +144,9 @@ mod tests {
         for (text, want) in [
             ("v1.14.3", Some("v1.14")),
             ("v1.14.0-alpha.1", Some("v1.14")),
+            // The CRDs admit these, although they are not semantic versions.
+            ("v1.14.03", Some("v1.14")),
+            ("v1.14.0-rc.01", Some("v1.14")),
             ("1.14.3", None),
             ("v1.14", None),
             ("v1.x.3", None),

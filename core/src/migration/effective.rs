@@ -416,10 +416,10 @@ impl Converter {
         // Talos always adds the endpoint's host to the certificate, so it makes no difference that
         // older contracts also list that host.
         let endpoint = self.field_mut(CLUSTER, "endpoint").clone();
-        let host = host_of(endpoint.as_str().unwrap_or_default());
+        let host = endpoint.as_str().and_then(host_of).unwrap_or_default();
         let names = self.field_mut(API_SERVER, "certExtraSANs");
         let mut others = list_items(Some(names.take()));
-        others.retain(|name| name != host);
+        others.retain(|name| name != host.as_str());
         *names = sorted_list(others);
     }
 }

@@ -23,7 +23,7 @@ pub(super) struct SecretValue {
     /// The location of the map that has the key: `data` or `stringData`.
     pub location: Location,
     pub key: String,
-    /// The decoded value, which remembers its character encoding and line ends.
+    /// The decoded value, which remembers its line ends.
     pub content: Saved,
     /// Whether the value is in `data`, and so in base64.
     is_base64: bool,
@@ -93,11 +93,11 @@ impl SecretValue {
 
     /// Encodes a new text in the same way as the current value.
     pub fn encode(&self, text: &str) -> Value {
-        let bytes = self.content.write(text);
+        let text = self.content.write(text);
         if self.is_base64 {
-            BASE64_STANDARD.encode(bytes).into()
+            BASE64_STANDARD.encode(text).into()
         } else {
-            String::from_utf8_lossy(&bytes).into()
+            text.into()
         }
     }
 }

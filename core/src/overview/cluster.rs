@@ -244,7 +244,7 @@ impl ClusterDigest {
                 .status
                 .as_ref()
                 .and_then(|status| status.cilium_version.clone()),
-            endpoint_name: dns_name(&cluster.spec.endpoint).map(str::to_owned),
+            endpoint_name: dns_name(&cluster.spec.endpoint),
             rotating,
             full_nodes: pressure::nodes(cluster),
             tool: Tool::of(&cluster.metadata),

@@ -10,9 +10,8 @@ pub fn addresses(machine: &TalosMachine) -> impl Iterator<Item = NodeAddress> {
 }
 
 /// Returns the host of a URL, unless that is an IP address.
-pub fn dns_name(url: &str) -> Option<&str> {
-    let host = host_of(url);
-    host.parse::<std::net::IpAddr>().is_err().then_some(host)
+pub fn dns_name(url: &str) -> Option<String> {
+    host_of(url).filter(|host| host.parse::<std::net::IpAddr>().is_err())
 }
 
 /// Whether the host of a URL is one of the machine's own addresses, or its host name. A VIP does
@@ -30,9 +29,12 @@ pub fn is_host_of(machine: &TalosMachine, url: &str) -> bool {
 /// Whether `host` is the host of a URL. Addresses are compared by value, and names without regard
 /// to case.
 pub(crate) fn has_host(url: &str, host: &str) -> bool {
-    match [host_of(url), host].map(str::parse::<NodeAddress>) {
+    let Some(in_url) = host_of(url) else {
+        return false;
+    };
+    match [in_url.as_str(), host].map(str::parse::<NodeAddress>) {
         [Ok(in_url), Ok(wanted)] => in_url == wanted,
-        [Err(_), _] | [_, Err(_)] => host_of(url).eq_ignore_ascii_case(host),
+        [Err(_), _] | [_, Err(_)] => in_url.eq_ignore_ascii_case(host),
     }
 }
 

@@ -7,6 +7,7 @@ pub use selector::may_match;
 
 use crate::common::text::listed;
 use ichor_crds::{HardwareDisk, Install};
+use ichor_machineconfig::size_comparison;
 use std::collections::BTreeMap;
 
 /// What a plan says about the data that a wipe or an installation takes from its user. Talos overwrites only the ends of a partition.
@@ -271,13 +272,8 @@ fn fits(pattern: &str, text: &str) -> bool {
 
 /// Compares a size with a condition such as `>= 100GB`.
 fn is_size(condition: &str, size: Option<i64>) -> bool {
-    let condition = condition.trim();
-    let (operator, limit) = [">=", "<=", ">", "<", "=="]
-        .into_iter()
-        .find_map(|operator| Some((operator, condition.strip_prefix(operator)?)))
-        .unwrap_or(("==", condition));
-    let size = size.and_then(|size| u128::try_from(size).ok());
-    let Some((size, limit)) = size.zip(bytes(limit.trim())) else {
+    let size = size.and_then(|size| u64::try_from(size).ok());
+    let Some((size, (operator, limit))) = size.zip(size_comparison(condition)) else {
         return false;
     };
     match operator {
@@ -287,27 +283,6 @@ fn is_size(condition: &str, size: Option<i64>) -> bool {
         "<" => size < limit,
         _ => size == limit,
     }
-}
-
-/// Parses a number of bytes with a unit, such as `1.5 TB` or `10GiB`.
-fn bytes(text: &str) -> Option<u128> {
-    let end = text.find(|c: char| !c.is_ascii_digit() && c != '.');
-    let (number, unit) = text.split_at(end.unwrap_or(text.len()));
-    let unit = unit.trim().to_ascii_lowercase();
-    let unit = unit.strip_suffix('b').unwrap_or(&unit);
-    let (base, prefix) = match unit.strip_suffix('i') {
-        Some(prefix) => (1024_u128, prefix),
-        None => (1000, unit),
-    };
-    let power = ["", "k", "m", "g", "t", "p"]
-        .iter()
-        .position(|it| *it == prefix)?;
-    let unit = base.pow(u32::try_from(power).ok()?);
-    let (whole, fraction) = number.split_once('.').unwrap_or((number, "0"));
-    let scale = 10_u128.checked_pow(u32::try_from(fraction.len()).ok()?)?;
-    let [whole, fraction] = [whole, fraction].map(|digits| digits.parse::<u128>().ok());
-    let fraction = fraction?.checked_mul(unit)? / scale;
-    whole?.checked_mul(unit)?.checked_add(fraction)
 }
 
 #[cfg(test)]

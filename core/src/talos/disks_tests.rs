@@ -180,6 +180,7 @@ fn exactly_one_disk_matches() {
             json!({"diskSelector": {"size": "1920383410176"}}),
             Ok("/dev/nvme0n1"),
         ),
+        (json!({"diskSelector": {"size": "> 1i"}}), Err("no disk")),
         (json!({"diskSelector": {"size": "large"}}), Err("no disk")),
         (
             json!({"diskSelector": {"busPath": "/pci*"}}),

@@ -66,11 +66,11 @@ pub(super) fn disk_size(size: u64) -> Value {
 }
 
 pub(super) fn disk_matcher(text: &str) -> Option<Value> {
-    comparison(text).map(|_| text.trim().into())
+    size_comparison(text).map(|_| text.trim().into())
 }
 
 /// The operator and the bytes of a comparison such as `>= 10GB`.
-pub(crate) fn comparison(text: &str) -> Option<(&str, u64)> {
+pub fn size_comparison(text: &str) -> Option<(&str, u64)> {
     let text = text.trim();
     let (operator, size) = [">=", "<=", ">", "<", "=="]
         .into_iter()

@@ -2,7 +2,7 @@
 
 use super::draft::Draft;
 use super::{Input, RenderError};
-use crate::leaf::comparison;
+use crate::leaf::size_comparison;
 use crate::schema::MAIN;
 use ichor_crds::Install;
 use serde_json::{Value, json};
@@ -62,7 +62,7 @@ fn select(selector: &BTreeMap<String, String>) -> Result<String, RenderError> {
         let pattern = |field| Some(format!("glob({}, disk.{field})", literal(value)));
         let condition = match (key.as_str(), value.as_str()) {
             ("size", size) => {
-                comparison(size).map(|(operator, bytes)| format!("disk.size {operator} {bytes}u"))
+                size_comparison(size).map(|(operator, bytes)| format!("disk.size {operator} {bytes}u"))
             }
             ("type", "nvme") => Some("disk.transport == \"nvme\"".to_owned()),
             ("type", "sd") => Some("disk.transport == \"mmc\"".to_owned()),

@@ -81,9 +81,10 @@ impl Bucket {
     /// Creates a client for the bucket, which sends a `checksum` of this type with each upload.
     pub(super) fn client(&self, checksum: Option<Checksum>) -> Result<AmazonS3, StoreError> {
         let url = self.endpoint.trim_end_matches('/');
-        let host = host_of(&self.endpoint);
+        let invalid = || StoreError::new("the endpoint and the bucket do not give a valid URL");
+        let host = host_of(url).ok_or_else(invalid)?;
         let region = self.region.as_deref().unwrap_or("us-east-1");
-        if !endpoint::may_dial(host, self.allow_local_addresses) {
+        if !endpoint::may_dial(&host, self.allow_local_addresses) {
             return Err(StoreError::new(format!(
                 "{url} is a local address, which requires --allow-local-addresses"
             )));
@@ -112,9 +113,7 @@ impl Bucket {
         if reqwest::Url::parse(&url).is_err()
             || format!("{url}/{}", self.name).parse::<http::Uri>().is_err()
         {
-            return Err(StoreError::new(
-                "the endpoint and the bucket do not give a valid URL",
-            ));
+            return Err(invalid());
         }
         let retry = RetryConfig {
             max_retries: 3,

@@ -48,7 +48,7 @@ pub fn select_context(text: &str, name: Option<&str>) -> Result<SingleContext, T
 /// Reduces the text to one context, which is selected like in [`Talosconfig`]; `None` if there is no such context.
 fn select(text: &str, name: Option<&str>) -> Option<SingleContext> {
     // Only the selected context must have these fields. Others may use a different kind of login.
-    let config: Config<serde_json::Value> = serde_saphyr::from_str(text).ok()?;
+    let config: Config<serde_json::Value> = serde_saphyr::from_multiple(text).ok()?.pop()?;
     let current = config.context.filter(|name| !name.is_empty());
     let mut contexts = config.contexts;
     let name = match (name.map(str::to_owned).or(current), contexts.len()) {
@@ -135,6 +135,8 @@ mod tests {
             "{lab}"
         );
         assert_eq!(selected(&lab, None).as_deref(), Some(lab.as_str()));
+        let padded = format!("---\n# prod\n---\n{TWO}---\n");
+        assert_eq!(selected(&padded, None), Some(current));
         let only = "contexts: {a: {ca: QQ==, crt: Qg==, key: Qw==}}";
         assert!(selected(only, None).is_some_and(|text| text.contains("context: a")));
         assert_eq!(select(TWO, Some("prd")), None);

@@ -27,14 +27,9 @@ pub fn machine_words(machine: &TalosMachine) -> String {
 
 /// Quotes a value from an object or a machine, so that a shell reads it as one literal word.
 pub fn shell_quoted(text: &str) -> String {
-    let is_plain = |letter: char| letter.is_ascii_alphanumeric() || ".:/-_".contains(letter);
-    if !text.is_empty() && text.chars().all(is_plain) {
-        return text.to_owned();
-    }
-    format!(
-        "'{}'",
-        text.replace(char::is_control, "").replace('\'', r"'\''")
-    )
+    // A terminal may act on a control character despite the quotes. Only NUL makes the quoting fail.
+    let text = text.replace(char::is_control, "");
+    shlex::try_quote(&text).unwrap_or_default().into_owned()
 }
 
 /// Says who has created an object, if that is known.
@@ -182,6 +177,21 @@ pub fn clock(elapsed: Duration) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_value_is_quoted_only_if_a_shell_would_change_it() {
+        for (text, want) in [
+            ("https://10.5.0.2:6443", "https://10.5.0.2:6443"),
+            ("https://[fd00::2]:6443", "'https://[fd00::2]:6443'"),
+            ("", "''"),
+            ("*", "'*'"),
+            ("$(id) `id`; !a", "'$(id) `id`; !a'"),
+            ("it's", "\"it's\""),
+            ("a\0 \u{1b}b\n", "'a b'"),
+        ] {
+            assert_eq!(shell_quoted(text), want);
+        }
+    }
 
     #[test]
     fn hidden_characters_are_escaped_and_line_breaks_stay() {

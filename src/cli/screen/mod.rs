@@ -4,6 +4,7 @@
 mod layout;
 
 use crate::actions::text::{clock, columns, lay_out};
+use console::{Color, style};
 use ichor_crds::text::escape_lines;
 use indicatif::{ProgressBar, ProgressStyle};
 use std::io::{IsTerminal, Write};
@@ -72,17 +73,16 @@ impl Label {
     /// Returns a text in the colour of the label, if it has one and `colours` is set.
     pub fn paint(self, text: &str, colours: bool) -> String {
         match self.colour() {
-            Some(colour) if colours => format!("\u{1b}[{colour}m{text}\u{1b}[0m"),
+            Some(colour) if colours => style(text).fg(colour).force_styling(true).to_string(),
             Some(_) | None => text.to_owned(),
         }
     }
 
-    /// Returns the number of the colour in an escape sequence.
-    fn colour(self) -> Option<&'static str> {
+    fn colour(self) -> Option<Color> {
         match self {
-            Self::Done => Some("32"),
-            Self::Warning | Self::Waiting | Self::Paused => Some("33"),
-            Self::Blocked | Self::Refused | Self::Failed => Some("31"),
+            Self::Done => Some(Color::Green),
+            Self::Warning | Self::Waiting | Self::Paused => Some(Color::Yellow),
+            Self::Blocked | Self::Refused | Self::Failed => Some(Color::Red),
             Self::Request
             | Self::Inspect
             | Self::Found

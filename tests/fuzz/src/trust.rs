@@ -2,7 +2,7 @@
 
 use ichor_certs::mint::{Role, mint_client};
 use ichor_certs::serving::ServingSecret;
-use ichor_certs::{CertificateAuthority, SecretsBundle, keys};
+use ichor_certs::{CertificateAuthority, SecretsBundle, file, keys};
 use ichor_talos::{Credential, Talosconfig};
 use jiff::Timestamp;
 use std::collections::BTreeMap;
@@ -13,6 +13,10 @@ const REPEATED: usize = 40;
 
 /// The input is a secrets bundle. If it is valid, a certificate is issued from it.
 pub fn bundle(data: &[u8]) {
+    match file::read(data) {
+        Ok(text) => assert!(!text.contains('\0') && !text.starts_with('\u{feff}')),
+        Err(error) => keeps_secrets(&error, data),
+    }
     match SecretsBundle::parse(data) {
         Ok(bundle) => {
             // The debug output may appear in a log. The cluster ID is not secret.

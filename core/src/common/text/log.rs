@@ -3,6 +3,7 @@
 //! Talos sends a log in chunks that may end anywhere, even inside a character.
 
 use super::remote::without_keys;
+use console::AnsiCodeIterator;
 use ichor_crds::text::escape;
 
 /// Maximum length of a line, in bytes. The rest is dropped, so that a log without line breaks
@@ -54,17 +55,11 @@ impl LogLines {
 /// Removes the ANSI colour sequences that Talos puts around log levels. Other escape sequences are
 /// kept, and later shown as text.
 fn without_colours(line: &str) -> String {
-    let mut parts = line.split("\x1b[");
-    let mut plain = parts.next().unwrap_or_default().to_owned();
-    for part in parts {
-        let rest = part
-            .trim_start_matches(|character: char| character.is_ascii_digit() || character == ';');
-        match rest.strip_prefix('m') {
-            Some(text) => plain.push_str(text),
-            None => plain.extend(["\x1b[", part]),
-        }
-    }
-    plain
+    let is_colour = |code: &str| code.starts_with("\x1b[") && code.ends_with('m');
+    AnsiCodeIterator::new(line)
+        .filter(|(part, is_code)| !(*is_code && is_colour(part)))
+        .map(|(part, _)| part)
+        .collect()
 }
 
 #[cfg(test)]
@@ -74,7 +69,8 @@ mod tests {
     #[test]
     fn chunks_become_lines_of_plain_text() {
         // The chunks of a log, and the expected lines.
-        let cases: [(&[&[u8]], &[&str]); 7] = [
+        let cases: [(&[&[u8]], &[&str]); 8] = [
+            (&[b"\x1b]0;an alarm\n"], &[r"\u{1b}]0;an alarm"]),
             (&[b"\x1b[35mDEBUG\x1b[0m cache\n"], &["DEBUG cache"]),
             (&[b"one\ntw", b"o\r\n\nthree"], &["one", "two", "", "three"]),
             (&[b"gr\xc3", b"\xbcn\n\xff\n"], &["grün", "\u{fffd}"]),

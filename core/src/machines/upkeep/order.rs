@@ -40,7 +40,7 @@ pub fn holds_endpoint(facts: &Facts, addresses: &[IpAddr]) -> bool {
         || facts
             .cluster
             .iter()
-            .any(|cluster| is_held(host_of(&cluster.spec.endpoint)))
+            .any(|cluster| host_of(&cluster.spec.endpoint).is_some_and(|host| is_held(&host)))
 }
 
 /// Returns the turn that the machine needs for an update.

@@ -113,7 +113,12 @@ pub(super) fn rewrite(
         return rewrite_lines(text, keep, usage, machines);
     };
     let mut result = rewrite_lines(&saved.text(), keep, usage, machines);
-    result.text = String::from_utf8_lossy(&saved.write(&result.text)).into_owned();
+    // A patch that needs no rewrite must not count as changed because it has lost the mark.
+    result.text = if result.text == saved.text() {
+        text.to_owned()
+    } else {
+        saved.write(&result.text)
+    };
     result
 }
 

@@ -68,25 +68,27 @@ fn a_patch_that_works_under_both_contracts_stays() {
 }
 
 #[test]
-fn files_keep_their_encoding_and_their_line_ends() {
-    type Form<'a> = &'a dyn Fn(&str) -> Vec<u8>;
+fn files_are_written_as_utf8_and_keep_crlf() {
     let windows = |text: &str| text.replace('\n', "\r\n");
-    let forms: [Form<'_>; 7] = [
-        &|text| text.replace('\n', "\r").into_bytes(),
-        &|text| windows(text).into_bytes(),
-        &|text| format!("\u{feff}{text}").into_bytes(),
-        &|text| text.trim_end().into(),
-        &|text| format!("---\n# empty\n---\n{text}---\n").into_bytes(),
-        &|text| text.replace("stays\n", "stays\r\n").into_bytes(),
-        &|text| {
-            let text = format!("\u{feff}{}", windows(text));
-            text.encode_utf16().flat_map(u16::to_le_bytes).collect()
-        },
+    let padded = |text: &str| format!("---\n# empty\n---\n{text}---\n");
+    let marked = format!("\u{feff}{}", windows(BEFORE));
+    let utf16 = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    let cases: [(Vec<u8>, String); 7] = [
+        (windows(BEFORE).into(), windows(AFTER)),
+        (marked.into(), windows(AFTER)),
+        (utf16, windows(AFTER)),
+        (BEFORE.replace('\n', "\r").into(), AFTER.into()),
+        (BEFORE.replace("stays\n", "stays\r\n").into(), AFTER.into()),
+        (BEFORE.trim_end().into(), AFTER.trim_end().into()),
+        (padded(BEFORE).into(), padded(AFTER)),
     ];
-    for (number, form) in forms.iter().enumerate() {
-        let saved = Saved::read(&form(BEFORE)).expect("a text");
+    for (number, (bytes, want)) in cases.into_iter().enumerate() {
+        let saved = Saved::read(&bytes).expect("a text");
         let written = saved.write(&text_after(&saved.text(), &[]));
-        assert_eq!(written, form(AFTER), "form {number}");
+        assert_eq!(written, want, "case {number}");
+    }
+    for bytes in [&b"# Z\xfcrich"[..], b"a\0:\0"] {
+        assert!(Saved::read(bytes).is_none(), "{bytes:?}");
     }
 }
 

@@ -39,7 +39,7 @@ fn a_decrypted_secret_is_rewritten_in_its_form_and_not_shown() {
         |text| {
             format!(
                 "data: {{patch: {}}}",
-                BASE64_STANDARD.encode(format!("\u{feff}{text}").replace('\n', "\r\n"))
+                BASE64_STANDARD.encode(text.replace('\n', "\r\n"))
             )
         },
         |text| {

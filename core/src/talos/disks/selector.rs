@@ -1,7 +1,8 @@
 //! Finds out whether Talos may create a volume on a disk. Only the usual conditions of a disk selector are evaluated. Any other one may match
 //! every disk, so that no disk is missed.
 
-use super::{Disk, bytes, fits, is_literal};
+use super::{Disk, fits, is_literal};
+use ichor_machineconfig::size_in_bytes;
 
 /// Maximum length of a selector in a TalosStorage.
 const LENGTH_MAX: usize = 1024;
@@ -52,7 +53,7 @@ fn evaluate(text: &str, disk: &Disk) -> Option<bool> {
 
 fn compare(left: &str, sign: &str, right: &str, disk: &Disk) -> Option<bool> {
     let order = if left == "disk.size" {
-        let size = u128::try_from(disk.hardware.size?).ok()?;
+        let size = u64::try_from(disk.hardware.size?).ok()?;
         size.cmp(&number(right)?)
     } else {
         property(left, disk)?.cmp(literal(right)?)
@@ -97,10 +98,10 @@ fn literal(text: &str) -> Option<&str> {
 }
 
 /// Parses a number of bytes, such as `100u * GB`.
-fn number(text: &str) -> Option<u128> {
+fn number(text: &str) -> Option<u64> {
     let (number, unit) = text.split_once('*').unwrap_or((text, ""));
     let number = number.trim().trim_end_matches('u');
-    bytes(&format!("{number}{}", unit.trim()))
+    size_in_bytes(&format!("{number}{}", unit.trim()))
 }
 
 /// Splits an expression at an operator outside of brackets and strings.

@@ -27,7 +27,7 @@ struct Output {
 /// A file that the migration reads.
 struct Input {
     path: PathBuf,
-    /// The file's text, with the encoding and line endings in which new text is written back.
+    /// The file's text, with the line ends with which new text is written back.
     original: Saved,
 }
 
@@ -160,7 +160,7 @@ fn plan_outputs(inputs: &[Input], options: &Options, report: &mut Report) -> Vec
         outputs.push(Output {
             path,
             input_path: input.path.clone(),
-            bytes: input.original.write(&text),
+            bytes: input.original.write(&text).into_bytes(),
         });
     }
     outputs

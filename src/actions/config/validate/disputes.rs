@@ -7,9 +7,10 @@
 use super::kustomization::{self, Obstacle, is_kustomization};
 use super::paths::{all_files, is_hidden};
 use super::selection::{Selection, inputs};
-use super::sourceignore::may_be_ignored;
+use super::sourceignore::is_ignored_by_flux;
 use crate::runtime::file::{input_bytes, name};
 use anyhow::{Context as _, Result};
+use encoding_rs::UTF_8;
 use ichor_core::common::text::{hash, listed};
 use ichor_crds::GROUP;
 use std::collections::{BTreeMap, BTreeSet};
@@ -107,7 +108,8 @@ impl Disputes {
         let mut files = all_files(folder.root);
         files.extend(folder.selection.files_missing_from(&files));
         for file in files.iter().filter(|file| folder.may_be_applied(file)) {
-            let text = text_of(file)?;
+            let bytes = bytes_of(file)?;
+            let (text, ..) = UTF_8.decode(&bytes);
             let why = if is_kustomization(file) {
                 folder.why_kustomization_is_disputed(file)
             } else if is_jsonnet(file) {
@@ -121,7 +123,7 @@ impl Disputes {
                 None
             };
             if let Some(why) = why {
-                self.files.insert(folder.dispute(why, file, &text));
+                self.files.insert(folder.dispute(why, file, &bytes));
             }
         }
         Ok(())
@@ -140,9 +142,10 @@ impl Disputes {
             };
             let mut found = Vec::new();
             for file in inputs(kustomization) {
-                let text = text_of(&file)?;
+                let bytes = bytes_of(&file)?;
+                let (text, ..) = UTF_8.decode(&bytes);
                 concerns_ichor |= folder.concerns_ichor(&text);
-                found.push(folder.dispute(why, &file, &text));
+                found.push(folder.dispute(why, &file, &bytes));
             }
             if concerns_ichor {
                 self.files.extend(found);
@@ -150,7 +153,7 @@ impl Disputes {
         }
         for (file, _) in &folder.selection.warnings {
             self.files
-                .insert(folder.dispute(WHY_BROKEN, file, &text_of(file)?));
+                .insert(folder.dispute(WHY_BROKEN, file, &bytes_of(file)?));
         }
         Ok(())
     }
@@ -180,12 +183,12 @@ impl Folder<'_> {
         if !self.has_kustomization && self.is_hidden_below_root(file) {
             return Some(WHY_HIDDEN);
         }
-        may_be_ignored(file).then_some(WHY_IGNORED)
+        is_ignored_by_flux(file).then_some(WHY_IGNORED)
     }
 
     /// Returns why the tools disagree on a file with objects, if they do.
     fn why_manifest_is_disputed(&self, file: &Path, text: &str) -> Option<&'static str> {
-        if may_be_ignored(file) {
+        if is_ignored_by_flux(file) {
             Some(WHY_IGNORED)
         } else if file.is_symlink() {
             Some("Flux leaves symbolic links out of its copy of the repository")
@@ -235,11 +238,13 @@ impl Folder<'_> {
         file.strip_prefix(self.root).unwrap_or(file)
     }
 
-    fn dispute(&self, why: &'static str, file: &Path, text: &str) -> Dispute {
+    fn dispute(&self, why: &'static str, file: &Path, bytes: &[u8]) -> Dispute {
+        // The input of a generator may be binary, and decoding it would hide a change.
+        let content = bytes.escape_ascii();
         Dispute {
             why,
             file: name(self.relative(file)),
-            digest: hash(&format!("{:?} {text}", self.selection.metadata(file))),
+            digest: hash(&format!("{:?} {content}", self.selection.metadata(file))),
         }
     }
 }
@@ -252,13 +257,6 @@ fn is_jsonnet(file: &Path) -> bool {
     ["jsonnet", "libsonnet"].contains(&extension(file))
 }
 
-/// Reads a file of any encoding, for searching and hashing. Zero bytes are dropped, so that ASCII
-/// words are found in UTF-16 as well.
-fn text_of(file: &Path) -> Result<String> {
-    let bytes = input_bytes(file).with_context(|| format!("reading {}", name(file)))?;
-    Ok(bytes
-        .into_iter()
-        .filter(|byte| *byte != 0)
-        .map(char::from)
-        .collect())
+fn bytes_of(file: &Path) -> Result<Vec<u8>> {
+    input_bytes(file).with_context(|| format!("reading {}", name(file)))
 }

@@ -1,6 +1,5 @@
 //! Reads the YAML and JSON documents of a file, with the line of each field.
 
-use ichor_certs::file::{self, FileError};
 use serde::de::IgnoredAny;
 use serde_json::Value;
 use serde_saphyr::granit_parser::{Event, Parser, ScalarStyle};
@@ -158,7 +157,7 @@ pub(super) fn read(text: &str) -> impl Iterator<Item = Result<Document, Unreadab
 /// Parses one document. `preceding_lines` is the number of lines that precede it in the file.
 fn parse(text: &str, preceding_lines: usize) -> Result<Document, Unreadable> {
     let value = serde_saphyr::from_str(text).map_err(|error| {
-        let (line, mut why) = describe_error(text, &error);
+        let (line, mut why) = describe_error(&error);
         let is_too_large = matches!(error.without_snippet(), serde_saphyr::Error::Budget { .. });
         if !is_too_large && is_template(text) {
             why = format!("{why}. {RENDER_FIRST}");
@@ -212,18 +211,7 @@ fn has_text_after_marker(document: &str) -> bool {
 
 /// Returns the line and the cause of a parse error. The parser's own message is not used, because
 /// it may quote a secret.
-fn describe_error(text: &str, error: &serde_saphyr::Error) -> (usize, String) {
-    if let Err(FileError::Pasted {
-        line,
-        cause,
-        remedy,
-    }) = file::read(text.as_bytes())
-    {
-        return (
-            line,
-            format!("this line has {cause}, which YAML does not allow; {remedy}"),
-        );
-    }
+fn describe_error(error: &serde_saphyr::Error) -> (usize, String) {
     let why = match error.without_snippet() {
         serde_saphyr::Error::DuplicateMappingKey { .. } => {
             "this field occurs twice; remove one, or put --- between two objects"
@@ -245,7 +233,7 @@ fn describe_error(text: &str, error: &serde_saphyr::Error) -> (usize, String) {
 fn split_yaml(text: &str) -> impl Iterator<Item = (usize, &str)> {
     let is_marker = |at: &usize| {
         text.get(at + 3..)
-            .is_some_and(|rest| rest.starts_with([' ', '\t', '\n']))
+            .is_some_and(|rest| rest.is_empty() || rest.starts_with([' ', '\t', '\n']))
     };
     let starts = text
         .match_indices("\n---")

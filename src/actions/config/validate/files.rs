@@ -229,8 +229,8 @@ fn read_text(path: &Path) -> io::Result<Result<String, Problem>> {
         _ => 1,
     };
     let may_have_ichor_objects = match error {
-        FileError::TooLarge => is_standard_input(path) || mentions_group(File::open(path)?)?,
-        _ => mentions_group(bytes.as_slice())?,
+        FileError::TooLarge => is_standard_input(path) || may_mention_group(File::open(path)?)?,
+        _ => may_mention_group(bytes.as_slice())?,
     };
     if may_have_ichor_objects {
         return Ok(Err(Problem::new(Severity::Error, line, error.to_string())));
@@ -243,13 +243,12 @@ fn read_text(path: &Path) -> io::Result<Result<String, Problem>> {
     Ok(Ok(String::new()))
 }
 
-/// Searches a file of any size for Ichor's API group, one chunk at a time. Zero bytes are dropped,
-/// so that the group is found in UTF-16 as well.
-fn mentions_group(mut file: impl Read) -> io::Result<bool> {
+/// Searches a file of any size for Ichor's API group, one chunk at a time. A file with zero bytes,
+/// such as one in UTF-16, cannot be searched like this, so it may mention the group.
+fn may_mention_group(mut file: impl Read) -> io::Result<bool> {
     let mut window = Vec::new();
     while file.by_ref().take(CHUNK_BYTES).read_to_end(&mut window)? > 0 {
-        window.retain(|byte| *byte != 0);
-        if String::from_utf8_lossy(&window).contains(GROUP) {
+        if window.contains(&0) || String::from_utf8_lossy(&window).contains(GROUP) {
             return Ok(true);
         }
         // Keep the end of the chunk, because the name of the group may continue in the next one.

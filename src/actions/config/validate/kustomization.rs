@@ -5,7 +5,7 @@
 
 use super::document;
 use super::paths::{canonical, mentions};
-use super::sourceignore::{is_surely_ignored, may_be_ignored};
+use super::sourceignore::is_ignored_by_flux;
 use crate::runtime::file;
 use ichor_crds::text::quoted;
 use serde_json::{Map, Value};
@@ -144,7 +144,7 @@ pub(super) fn resource_problem(kustomization: &Path, resource: &Path) -> Option<
     let name = file::name(&path);
     // A resource that is hidden from Flux is no problem if the kustomization is hidden too, because
     // then another tool applies both.
-    if is_surely_ignored(&path) && !may_be_ignored(kustomization) {
+    if is_ignored_by_flux(&path) && !is_ignored_by_flux(kustomization) {
         return Some(format!("a .sourceignore hides {name} from Flux"));
     }
     if !resource.is_file() {

@@ -7,7 +7,7 @@ use super::files::{Source, source};
 use super::kustomization::{self, is_kustomization, line_of_invalid_resource};
 use super::paths::{all_files, is_visible_manifest, mentions};
 use super::report::{Problem, Severity};
-use super::sourceignore::may_be_ignored;
+use super::sourceignore::is_ignored_by_flux;
 use crate::runtime::file::name;
 use ichor_crds::GROUP;
 use std::path::{Path, PathBuf};
@@ -86,7 +86,7 @@ fn has_kustomization(root: &Path, file: &Path) -> bool {
 fn is_searched_by_flux(root: &Path, file: &Path) -> bool {
     let mut names = file.strip_prefix(root).unwrap_or(file).iter();
     let is_ignored = names.any(|own| IGNORED_BY_FLUX.iter().any(|ignored| own == *ignored));
-    !is_ignored && !file.is_symlink() && !has_kustomization(root, file) && !may_be_ignored(file)
+    !is_ignored && !file.is_symlink() && !has_kustomization(root, file) && !is_ignored_by_flux(file)
 }
 
 /// Returns a warning if Argo CD would mistake the kustomization of a subfolder for an object. That

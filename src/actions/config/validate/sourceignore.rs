@@ -1,45 +1,27 @@
 //! Determines whether a `.sourceignore` hides a file from Flux, or a `.gitignore` from Git.
-//!
-//! The patterns have the syntax of `.gitignore`, and the last matching pattern decides.
 
 use super::paths::canonical;
+use ignore::gitignore::GitignoreBuilder;
 use std::path::Path;
 
-/// The characters that begin a character class or an escape. This module supports neither, so it
-/// cannot be sure whether a pattern with them matches.
-const SPECIAL: [char; 2] = ['[', '\\'];
-
-/// What to assume about a file if a pattern with a [`SPECIAL`] character may match it.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Assumption {
-    Ignored,
-    Kept,
+/// Whether a `.sourceignore` hides a file.
+pub(super) fn is_ignored_by_flux(file: &Path) -> bool {
+    is_ignored(file, ".sourceignore")
 }
 
-/// Whether a `.sourceignore` hides a file. Returns true if in doubt.
-pub(super) fn may_be_ignored(file: &Path) -> bool {
-    is_ignored_assuming(file, ".sourceignore", Assumption::Ignored)
-}
-
-/// Whether a `.sourceignore` hides a file. Returns false if in doubt.
-pub(super) fn is_surely_ignored(file: &Path) -> bool {
-    is_ignored_assuming(file, ".sourceignore", Assumption::Kept)
-}
-
-/// Whether a `.gitignore` hides a file. Returns false if in doubt.
+/// Whether a `.gitignore` hides a file.
 pub(super) fn is_ignored_by_git(file: &Path) -> bool {
-    is_ignored_assuming(file, ".gitignore", Assumption::Kept)
+    is_ignored(file, ".gitignore")
 }
 
 /// Whether a file is ignored. Tries the file called `list` in each folder from the file up to the
 /// root of its repository, and the nearest one with a matching pattern decides.
-fn is_ignored_assuming(file: &Path, list: &str, in_doubt: Assumption) -> bool {
+fn is_ignored(file: &Path, list: &str) -> bool {
     let file = canonical(file);
     for folder in file.ancestors().skip(1) {
         if let Ok(bytes) = std::fs::read(folder.join(list))
             && let Ok(relative) = file.strip_prefix(folder)
-            && let Some(is_ignored) =
-                last_match_ignores(&String::from_utf8_lossy(&bytes), relative, in_doubt)
+            && let Some(is_ignored) = last_match_ignores(&String::from_utf8_lossy(&bytes), relative)
         {
             return is_ignored;
         }
@@ -50,78 +32,23 @@ fn is_ignored_assuming(file: &Path, list: &str, in_doubt: Assumption) -> bool {
     false
 }
 
-/// Returns whether the patterns of one `.sourceignore` hide a file, or `None` if no pattern
-/// matches.
-fn last_match_ignores(patterns: &str, file: &Path, in_doubt: Assumption) -> Option<bool> {
-    let mut lines = patterns
-        .lines()
-        .rev()
-        .map(str::trim_end)
-        .filter(|line| !line.is_empty() && !line.starts_with('#'));
-    // A pattern that cannot be evaluated exactly counts only if it leads to the assumed result.
-    let applies = |pattern: &str, result: Assumption| {
-        (result == in_doubt || !pattern.contains(SPECIAL)) && matches_path(pattern, file)
-    };
-    lines.find_map(|line| match line.strip_prefix('!') {
-        Some(kept) => applies(kept, Assumption::Kept).then_some(false),
-        None => applies(line, Assumption::Ignored).then_some(true),
+/// Returns whether the patterns of one list hide a file, or `None` if no pattern matches.
+///
+/// In Flux, the last pattern that matches the file or any folder above it decides. A matcher for the
+/// whole list would prefer a match of the file, so each pattern gets its own matcher.
+fn last_match_ignores(patterns: &str, file: &Path) -> Option<bool> {
+    patterns.lines().rev().find_map(|pattern| {
+        // Flux and Git read braces literally, and not as alternatives.
+        let pattern = pattern.replace('{', r"\{").replace('}', r"\}");
+        // An invalid pattern matches nothing.
+        let matcher = GitignoreBuilder::new(".")
+            .add_line(None, &pattern)
+            .ok()?
+            .build()
+            .ok()?;
+        let found = matcher.matched_path_or_any_parents(file, false);
+        found.inner().map(|glob| !glob.is_whitelist())
     })
-}
-
-/// Whether a pattern matches a file, or a folder above it.
-fn matches_path(pattern: &str, file: &Path) -> bool {
-    let mut parts: Vec<&str> = pattern.split('/').filter(|part| !part.is_empty()).collect();
-    if !pattern.trim_end_matches('/').contains('/') {
-        parts.insert(0, "**");
-    }
-    if pattern.ends_with('/') {
-        parts.push("*");
-    }
-    parts.push("**");
-    let names: Vec<&str> = file
-        .iter()
-        .map(|name| name.to_str().unwrap_or_default())
-        .collect();
-    matches_all(&parts, &names, "**", matches_name)
-}
-
-/// Whether one segment of a pattern matches the name of a file or folder. The rest of the segment
-/// from its first [`SPECIAL`] character on counts as `*`.
-fn matches_name(pattern: &str, name: &str) -> bool {
-    let pattern_chars: Vec<char> = match pattern.split_once(SPECIAL) {
-        Some((start, _)) => start.chars().chain(['*']).collect(),
-        None => pattern.chars().collect(),
-    };
-    let name_chars: Vec<char> = name.chars().collect();
-    matches_all(&pattern_chars, &name_chars, '*', |wanted, actual| {
-        wanted == '?' || wanted == actual
-    })
-}
-
-/// Whether a pattern matches a whole sequence, without backtracking. `star` matches any number of
-/// items, and `fits` compares every other part of the pattern with one item.
-fn matches_all<T: Copy + PartialEq>(
-    pattern: &[T],
-    items: &[T],
-    star: T,
-    fits: impl Fn(T, T) -> bool,
-) -> bool {
-    // The lengths of the prefixes of `items` that the pattern matches so far, in ascending order.
-    let mut ends: Vec<usize> = vec![0];
-    for &part in pattern {
-        let Some(&shortest) = ends.first() else {
-            return false;
-        };
-        ends = if part == star {
-            (shortest..=items.len()).collect()
-        } else {
-            let fitting = ends
-                .into_iter()
-                .filter(|&end| end < items.len() && fits(part, items[end]));
-            fitting.map(|end| end + 1).collect()
-        };
-    }
-    ends.contains(&items.len())
 }
 
 #[cfg(test)]
@@ -141,17 +68,14 @@ mod tests {
             ("talos/**/*.yaml", Some(true)),
             ("/*\n!/talos/", Some(false)),
             ("!/talos/\n/*", Some(true)),
+            ("!*.yaml\nprod/", Some(true)),
             ("ti[lm]e.yaml\n![ab]", Some(true)),
+            ("ti[ab]e.yaml", None),
+            ("*.{yaml,yml}", None),
+            ("time.yaml\n![z-a]", Some(true)),
         ] {
-            assert_eq!(
-                last_match_ignores(
-                    patterns,
-                    Path::new("talos/prod/time.yaml"),
-                    Assumption::Ignored
-                ),
-                want,
-                "{patterns}"
-            );
+            let file = Path::new("talos/prod/time.yaml");
+            assert_eq!(last_match_ignores(patterns, file), want, "{patterns}");
         }
     }
 }

@@ -391,7 +391,7 @@ fn check_endpoint(objects: &ClusterObjects, control_planes: &[TalosMachine]) -> 
     if let Some(why) = vip::missing_in_restore(cluster, &objects.patches, control_planes) {
         bail!(why);
     }
-    let host = host_of(&cluster.spec.endpoint);
+    let host = host_of(&cluster.spec.endpoint).unwrap_or_default();
     let has_host =
         |machine: &TalosMachine| addresses(machine).any(|address| address.to_string() == host);
     ensure!(

@@ -183,6 +183,7 @@ async fn a_kustomization_that_cannot_build_is_a_warning() {
         ("resources: [a.yaml]", ("a.yaml", "kind: List\n---\n{}\n---\n"), ""),
         ("resources: [prod.yaml]", ("../.sourceignore", "prod.yaml"), "a .sourceignore hides"),
         ("resources: [prod.yaml]", ("../.sourceignore", "p[ab].yaml"), ""),
+        ("resources: [prod.yaml]", ("../.sourceignore", "p[qr]od.yaml"), "a .sourceignore hides"),
         ("resources: [prod.yaml]", ("../.sourceignore", "prod/"), ""),
         ("resources: prod.yaml", ("a.txt", ""), "not a list"),
         ("resources: [prod.yaml]", ("Kustomization", ""), "a second one"),
