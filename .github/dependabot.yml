@@ -6,24 +6,6 @@ updates:
   schedule: {interval: monthly}
   groups:
     crates: {update-types: [minor, patch]}
-  # Types of these crates are in the public API of Ichor's libraries, so a breaking version would break their users (CONTRIBUTING.md).
-  ignore:
-  - {dependency-name: ipnet, update-types: ["version-update:semver-major"]}
-  - {dependency-name: kube, update-types: ["version-update:semver-major"]}
-  - {dependency-name: rustls-pki-types, update-types: ["version-update:semver-major"]}
-  - {dependency-name: schemars, update-types: ["version-update:semver-major"]}
-  - {dependency-name: serde, update-types: ["version-update:semver-major"]}
-  - {dependency-name: serde_json, update-types: ["version-update:semver-major"]}
-  - {dependency-name: tokio, update-types: ["version-update:semver-major"]}
-  - {dependency-name: zeroize, update-types: ["version-update:semver-major"]}
-  # Before 1.0, a minor version is breaking, too.
-  - {dependency-name: axum, update-types: ["version-update:semver-major", "version-update:semver-minor"]}
-  - {dependency-name: futures, update-types: ["version-update:semver-major", "version-update:semver-minor"]}
-  - {dependency-name: jiff, update-types: ["version-update:semver-major", "version-update:semver-minor"]}
-  - {dependency-name: k8s-openapi, update-types: ["version-update:semver-major", "version-update:semver-minor"]}
-  - {dependency-name: prometheus-client, update-types: ["version-update:semver-major", "version-update:semver-minor"]}
-  - {dependency-name: rustls, update-types: ["version-update:semver-major", "version-update:semver-minor"]}
-  - {dependency-name: tokio-util, update-types: ["version-update:semver-major", "version-update:semver-minor"]}
 - package-ecosystem: npm
   directory: /web
   schedule: {interval: monthly}

@@ -15,7 +15,6 @@ pub(crate) const ENCRYPTED: &str = "ENC[AES256_GCM,";
 
 /// Why a file cannot be read. The messages never quote the file.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum FileError {
     /// The file has more than [`MAX_BYTES`].
     #[error("the file is larger than {} MiB; check that it is the right one", MAX_BYTES >> 20)]

@@ -12,7 +12,6 @@ pub mod file;
 pub mod keys;
 pub mod mint;
 pub mod pinned;
-mod released;
 pub mod serving;
 mod x509;
 

@@ -136,9 +136,6 @@ pub mod volume {
 
 /// Reasons of the conditions of a MachineReclaim.
 pub mod reclaim {
-    #[allow(deprecated)]
-    pub use crate::released::MACHINE_BUSY;
-
     /// The request is a copy from a backup or an export, so nothing is sent [copies-start-nothing].
     pub const COPIED: &str = "Copied";
     /// The cluster in `clusterRef` does not exist.

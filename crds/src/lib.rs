@@ -30,7 +30,6 @@ mod operation_kind;
 mod patch;
 mod power;
 mod reclaim;
-mod released;
 mod rollout;
 mod rotation;
 mod rules;

@@ -88,11 +88,6 @@ impl Concealed {
         secret::names_credential(word)
     }
 
-    /// Whether a field with this name is meant for credentials or free text.
-    pub fn is_private_field(name: &str) -> bool {
-        secret::is_hidden_in_preview(name)
-    }
-
     /// Reveals the values in a part of any object, as [`Self::reveal`] does for a patch.
     pub fn reveal_value(&mut self, value: &Value) {
         match value {

@@ -135,12 +135,6 @@ impl Config {
         )
     }
 
-    /// The kinds of the documents that Ichor does not know.
-    pub fn unknown_kinds(&self) -> impl Iterator<Item = &str> {
-        let unknown = self.documents.iter().filter(|it| !it.is_known());
-        unknown.map(Document::kind)
-    }
-
     /// The configuration as YAML. Equal configurations have equal texts.
     pub fn to_yaml(&self) -> String {
         let mut text = String::new();

@@ -29,29 +29,32 @@ pub struct Difference {
     pub current: Option<String>,
     /// The value in the rendered configuration, if it has one.
     pub rendered: Option<String>,
-    /// When the rendered value takes effect on a machine that runs the current configuration.
+    /// When the rendered value takes effect on a machine that runs the current configuration. A comparison gives the
+    /// greatest effect in any version of Talos.
     pub effect: Effect,
-}
-
-/// A difference, with what its path does not say.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Detail {
-    /// The difference. Its effect is the greatest one in any version of Talos.
-    pub difference: Difference,
-    /// Names the edited file or kernel module, and says if only white space differs, or only a duplicate is removed.
-    pub note: Option<String>,
     /// Whether Talos applies it at once from 1.14 on.
     pub is_live_since_1_14: bool,
+    /// Names the edited file or kernel module, and says if only white space differs, or only a duplicate is removed. Only
+    /// [`Concealed::diff_by_name`] sets it.
+    pub note: Option<String>,
 }
 
-impl Detail {
+impl Difference {
     /// Returns the difference with the note after its path, for a person to read.
-    pub fn labelled(mut self) -> Difference {
-        if let Some(note) = self.note {
-            self.difference.path = format!("{} ({note})", self.difference.path);
+    #[must_use]
+    pub fn labelled(mut self) -> Self {
+        if let Some(note) = self.note.take() {
+            self.path = format!("{} ({note})", self.path);
         }
-        self.difference
+        self
+    }
+
+    /// Whether both differences have the same path, values and effect.
+    pub fn is_same_change(&self, other: &Self) -> bool {
+        self.path == other.path
+            && self.current == other.current
+            && self.rendered == other.rendered
+            && self.effect == other.effect
     }
 }
 
@@ -78,13 +81,12 @@ pub fn diff(current: &Config, rendered: &Config) -> Vec<Difference> {
 impl Concealed {
     /// Like [`diff`](crate::diff()), and also hides these values.
     pub fn diff(&self, current: &Config, rendered: &Config) -> Vec<Difference> {
-        let found = differences(current, rendered, self, Pairing::ByPosition);
-        found.into_iter().map(|detail| detail.difference).collect()
+        differences(current, rendered, self, Pairing::ByPosition)
     }
 
     /// Like [`Self::diff`], but identifies kernel modules by name and files by path, so their order is no difference. A path has the
     /// position in `rendered`, or in `current` for a removed item.
-    pub fn details(&self, current: &Config, rendered: &Config) -> Vec<Detail> {
+    pub fn diff_by_name(&self, current: &Config, rendered: &Config) -> Vec<Difference> {
         differences(current, rendered, self, Pairing::ByName)
     }
 }
@@ -94,7 +96,7 @@ fn differences(
     rendered: &Config,
     concealed: &Concealed,
     pairing: Pairing,
-) -> Vec<Detail> {
+) -> Vec<Difference> {
     let mut found = Vec::new();
     let completed =
         unknown::has_unknown_settings(current).then(|| rendered.clone().keep_unknown(current));
@@ -161,18 +163,18 @@ fn collect_hidden<'a>(
 }
 
 /// Adds a difference, or only its effect if there are too many.
-fn add(found: &mut Vec<Detail>, detail: Detail) {
+fn add(found: &mut Vec<Difference>, difference: Difference) {
     if found.len() < DIFFERENCES_MAX {
-        found.push(detail);
+        found.push(difference);
     } else if let Some(last) = found.last_mut() {
-        last.difference.effect = last.difference.effect.max(detail.difference.effect);
+        last.effect = last.effect.max(difference.effect);
         last.is_live_since_1_14 = false;
     }
 }
 
 /// The difference of a document that only one of the configurations has. Its effect is the greatest one of its
 /// settings.
-fn whole(document: &Document, added: bool) -> Detail {
+fn whole(document: &Document, added: bool) -> Difference {
     let settings = settings_of(document);
     let mut found = Vec::new();
     let (old, new) = if added {
@@ -185,22 +187,18 @@ fn whole(document: &Document, added: bool) -> Detail {
         new,
         Place::top(document),
     );
-    let effects = found.iter().map(|detail| detail.difference.effect);
-    let difference = Difference {
+    Difference {
         path: bounded(&format!("document {}", document.id), 512),
         current: old.map(|_| PRESENT.to_owned()),
         rendered: new.map(|_| PRESENT.to_owned()),
-        effect: effects.max().unwrap_or_default(),
-    };
-    Detail {
-        difference,
+        effect: effect(&found),
         note: None,
         is_live_since_1_14: false,
     }
 }
 
 /// Adds those settings of a new document that the reader has written, or all for a digest.
-fn add_known_settings(document: &Document, concealed: &Concealed, found: &mut Vec<Detail>) {
+fn add_known_settings(document: &Document, concealed: &Concealed, found: &mut Vec<Difference>) {
     if !concealed.has_revealed_values() && !concealed.is_for_digest {
         return;
     }
@@ -212,7 +210,7 @@ fn add_known_settings(document: &Document, concealed: &Concealed, found: &mut Ve
         Place::top(document),
     );
     for setting in all {
-        let value = setting.difference.rendered.as_deref();
+        let value = setting.rendered.as_deref();
         if concealed.is_for_digest || value.is_some_and(|text| concealed.is_revealed(&text.into()))
         {
             add(found, setting);
@@ -296,7 +294,7 @@ fn compare_documents(
     new: &Document,
     concealed: &Concealed,
     pairing: Pairing,
-    found: &mut Vec<Detail>,
+    found: &mut Vec<Difference>,
 ) {
     let [before, after] = [old, new].map(|it| Some(normalize::of(it)).filter(|it| !it.is_null()));
     let mut comparison = Comparison::of(new, concealed, found);
@@ -311,7 +309,7 @@ struct Comparison<'a> {
     prefix: String,
     pairing: Pairing,
     concealed: &'a Concealed,
-    found: &'a mut Vec<Detail>,
+    found: &'a mut Vec<Difference>,
 }
 
 /// The place of a value in its document.
@@ -385,7 +383,11 @@ impl Place {
 }
 
 impl<'a> Comparison<'a> {
-    fn of(document: &'a Document, concealed: &'a Concealed, found: &'a mut Vec<Detail>) -> Self {
+    fn of(
+        document: &'a Document,
+        concealed: &'a Concealed,
+        found: &'a mut Vec<Difference>,
+    ) -> Self {
         Self {
             kind: document.kind(),
             prefix: document.id.prefix(),
@@ -431,13 +433,10 @@ impl<'a> Comparison<'a> {
             rendered: new.map(rendered),
             path,
             effect: place.effect.unwrap_or_else(setting),
-        };
-        let detail = Detail {
-            difference,
             note: None,
             is_live_since_1_14: effects::is_live_since_1_14(self.kind, &place.path),
         };
-        add(self.found, detail);
+        add(self.found, difference);
     }
 
     /// Returns the text of a value, unless it is hidden.

@@ -7,7 +7,6 @@ use ichor_crds::ALLOW_UNKNOWN;
 
 /// Why a configuration or a patch is rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum Error {
     /// The text is not YAML.
     #[error(

@@ -30,7 +30,6 @@ pub struct Inventory {
 /// One setting or list item that a change sets or removes. Statuses store parts as text, so the
 /// computation of the digests must not change.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Part {
     /// The field that contains the part, such as `machine.env` or `KubeletConfig: extraArgs`. The
     /// keys of maps are left out, because they may be secret.

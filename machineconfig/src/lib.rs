@@ -49,7 +49,7 @@ pub use component::{Component, at_version, image_version, without_variant};
 pub use conceal::Concealed;
 pub use config::{Config, Document};
 pub use derive::{Secrecy, Setting, derive, patch_text};
-pub use diff::{DIFFERENCES_MAX, Detail, Difference, diff, effect, hidden_texts};
+pub use diff::{DIFFERENCES_MAX, Difference, diff, effect, hidden_texts};
 pub use effects::{CRI_FILE, Effect};
 pub use encryption::Encryption;
 pub use entries::Issuers;

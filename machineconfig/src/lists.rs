@@ -143,7 +143,7 @@ mod tests {
                 files(declared).with_sorted_lists(),
                 sent.with_sorted_lists()
             );
-            let found = Concealed::default().details(&files(runs), &files(declared));
+            let found = Concealed::default().diff_by_name(&files(runs), &files(declared));
             assert_eq!(found.is_empty(), runs == want, "{runs}: {declared}");
         }
     }

@@ -23,7 +23,6 @@ const MERGED_FIELDS: [(&str, &str); 7] = [
 
 /// A field that Ichor merges, with its value. There is no `Debug`, because the value may be secret.
 #[derive(Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct MergedField<'a> {
     /// The kind of the field's document, followed by the document's name if it has one.
     pub document: String,

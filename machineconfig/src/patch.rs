@@ -125,8 +125,8 @@ impl Patch {
         Ok(Self(Form::Merge(steps)))
     }
 
-    /// The patch as Ichor 0.1 applied it: its deletions in the main document also removed what it had just set. `None` if
-    /// the order cannot matter.
+    /// The patch with its deletions in the main document last, so that they also remove what it has just set. A running
+    /// configuration may have been rendered in this order. `None` if the order cannot matter.
     pub fn with_deletions_last(&self) -> Option<Self> {
         let Form::Merge(steps) = &self.0 else {
             return None;

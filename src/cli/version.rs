@@ -29,6 +29,6 @@ async fn controller_version(kube: &KubeArgs) -> anyhow::Result<String> {
     let version = lease
         .as_ref()
         .and_then(version_of)
-        .context("no controller of 0.5.0 or later leads")?;
+        .context("no leading controller has recorded its version")?;
     Ok(visible(version))
 }

@@ -9,9 +9,6 @@ use crate::proto::machine::{self, reboot_request::Mode as RebootMode};
 use ichor_crds::{SEPARATE_PARTITIONS, WIPED_PARTITIONS};
 use std::time::Duration;
 
-/// Talos retries leaving etcd for up to five minutes [talos-etcd].
-const LEAVE_TIMEOUT: Duration = Duration::from_mins(5);
-
 /// A healthy etcd changes its leader in much less than a second. Without quorum, the call hangs [talos-etcd].
 const FORFEIT_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -82,13 +79,10 @@ pub struct ApplyReport {
 impl Connection {
     /// Wipes the machine on this connection. Returns the actor ID of the sequence. An answer means that Talos accepted
     /// the request, not that it is running [verify-the-effect].
-    pub async fn reset(&self, request: ResetRequest) -> Result<String, TalosError> {
-        self.reset_with(request, &[]).await
-    }
-
-    /// Like [`Self::reset`], and also wipes those of the [`SEPARATE_PARTITIONS`] that are in `labels`. Name only volumes that have a
-    /// location: Talos 1.13 and earlier refuse the others.
-    pub async fn reset_with(
+    ///
+    /// Those of the [`SEPARATE_PARTITIONS`] that are in `labels` are wiped too. Name only volumes that have a location: Talos
+    /// 1.13 and earlier refuse the others.
+    pub async fn reset(
         &self,
         request: ResetRequest,
         labels: &[String],
@@ -118,7 +112,7 @@ impl Connection {
         self.request_reboot(RebootMode::Powercycle).await
     }
 
-    pub(crate) async fn request_reboot(&self, mode: RebootMode) -> Result<String, TalosError> {
+    async fn request_reboot(&self, mode: RebootMode) -> Result<String, TalosError> {
         let request = machine::RebootRequest { mode: mode.into() };
         let mut machine = self.machine();
         let answer = self
@@ -283,17 +277,6 @@ impl Connection {
         let mut machine = self.machine();
         self.call("EtcdAlarmDisarm", self.usual(), async {
             machine.etcd_alarm_disarm(()).await
-        })
-        .await
-        .map(|_| ())
-    }
-
-    /// Removes the node on this connection from etcd, with its data. Talos retries this for up to five minutes. At its next
-    /// boot, the node joins etcd again.
-    pub async fn etcd_leave(&self) -> Result<(), TalosError> {
-        let mut machine = self.machine();
-        self.call("EtcdLeaveCluster", LEAVE_TIMEOUT, async {
-            machine.etcd_leave_cluster(()).await
         })
         .await
         .map(|_| ())

@@ -19,7 +19,6 @@ use std::fmt;
 use std::future::Future;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::io::BufReader;
 use tokio::net::TcpStream;
@@ -54,7 +53,6 @@ struct Inner {
     wire: Wire,
     _driver: Driver,
     meter: Meter,
-    failed: AtomicBool,
 }
 
 /// The certificate of a node.
@@ -130,18 +128,12 @@ impl Connection {
             wire: Wire::new(send),
             _driver: driver,
             meter,
-            failed: AtomicBool::new(false),
         })))
     }
 
     /// The address of the node.
     pub fn address(&self) -> IpAddr {
         self.0.address
-    }
-
-    /// The certificate of the node.
-    pub fn peer_certificate(&self) -> &CertificateDer<'static> {
-        &self.0.peer.leaf
     }
 
     /// Fingerprint of the node's certificate; `None` if it cannot be the certificate of a machine in maintenance mode.
@@ -161,11 +153,6 @@ impl Connection {
         let now = (self.0.options.clock)();
         ca.trusted_der().all(|it| roots.add(it.clone()).is_ok())
             && tls::verifies(&self.0.peer.leaf, roots, self.0.address, now)
-    }
-
-    /// Whether a call has ended without an answer.
-    pub(crate) fn has_failed(&self) -> bool {
-        self.0.failed.load(Ordering::Relaxed)
     }
 
     /// Default timeout of a call.
@@ -241,8 +228,6 @@ impl Connection {
                 class::status(address, method, &Status::new(Code::DeadlineExceeded, ""))
             }
         };
-        let is_unanswered = [Kind::Closed, Kind::Deadline, Kind::LeaseLost].contains(&error.kind());
-        self.0.failed.fetch_or(is_unanswered, Ordering::Relaxed);
         tracing::debug!(%address, method, class = ?error.class(), kind = ?error.kind(), "call failed");
         Err(error)
     }

@@ -43,7 +43,6 @@ pub struct Credential {
     pub(crate) client: Arc<CertifiedKey>,
     /// Whether it was made from the secrets bundle of a managed cluster.
     pub(crate) is_minted: bool,
-    ca: Arc<Vec<CertificateDer<'static>>>,
     /// Start and end of the client certificate's validity.
     pub(crate) validity: (Timestamp, Timestamp),
 }
@@ -88,10 +87,8 @@ impl Credential {
             return Err(CredentialError::NoCa);
         }
         let mut roots = RootCertStore::empty();
-        for certificate in &ca {
-            roots
-                .add(certificate.clone())
-                .map_err(|_| CredentialError::Ca)?;
+        for certificate in ca {
+            roots.add(certificate).map_err(|_| CredentialError::Ca)?;
         }
         let leaf = chain.first().ok_or(CredentialError::NoCertificate)?;
         let validity = certificate::validity(leaf).ok_or(CredentialError::Certificate)?;
@@ -107,7 +104,6 @@ impl Credential {
             roots: Arc::new(roots),
             client: Arc::new(client),
             is_minted: false,
-            ca: Arc::new(ca),
             validity,
         })
     }
@@ -115,11 +111,6 @@ impl Credential {
     /// The end of the client certificate's validity.
     pub fn expires_at(&self) -> Timestamp {
         self.validity.1
-    }
-
-    /// The CA certificates to verify nodes with.
-    pub fn ca(&self) -> &[CertificateDer<'static>] {
-        &self.ca
     }
 }
 

@@ -20,7 +20,6 @@ mod observer;
 mod options;
 mod proto;
 mod reads;
-mod released;
 mod resource;
 mod snapshot;
 mod talosconfig;
@@ -48,7 +47,5 @@ pub use reads::{
     Addresses, ApiServer, ControllerEvent, Diagnostic, LinkAddress, LinkNames, Load, Mount,
     Readiness, ServiceState,
 };
-#[allow(deprecated)]
-pub use released::{Pool, RebootMode};
 pub use talosconfig::{Talosconfig, TalosconfigError};
 pub use upgrade::{Installed, UpgradeApi};

@@ -274,7 +274,6 @@ pub struct HardwareDisk {
 
 /// The state of the first installation of a machine.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Installation {
     /// Whether Talos pulls or runs the installer.
     pub is_running: bool,
@@ -284,7 +283,6 @@ pub struct Installation {
 
 /// The image that a machine has booted. Texts that it does not report are empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct BootImage {
     /// ID of its schematic, if an Image Factory has built it.
     pub schematic: String,

@@ -16,7 +16,6 @@ mod vitals;
 pub use addresses::{Addresses, LinkAddress};
 pub use controllers::ControllerEvent;
 pub use hardware::LinkNames;
-pub(crate) use health::STATIC_PODS;
 pub use health::{ApiServer, Readiness};
 pub use vitals::{Diagnostic, Load, Mount, ServiceState};
 

@@ -176,13 +176,9 @@ impl Connection {
     ///
     /// A response only means that Talos has accepted the request. If the installer fails, the
     /// machine reboots into its old version [verify-the-effect].
-    pub async fn upgrade(&self, image: &str, force: bool) -> Result<(), TalosError> {
-        self.upgrade_with(image, force, false).await
-    }
-
-    /// Upgrades the machine like [`Self::upgrade`]. With `power_cycle`, the machine reboots through
-    /// its firmware instead of with kexec.
-    pub async fn upgrade_with(
+    ///
+    /// With `power_cycle`, the machine reboots through its firmware instead of with kexec.
+    pub async fn upgrade(
         &self,
         image: &str,
         force: bool,

@@ -18,10 +18,6 @@ impl Wire {
     pub(crate) fn new(sender: http2::SendRequest<Body>) -> Self {
         Self(sender)
     }
-
-    pub(crate) fn is_closed(&self) -> bool {
-        self.0.is_closed()
-    }
 }
 
 /// An error without an answer.

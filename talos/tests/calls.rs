@@ -168,7 +168,7 @@ async fn missing_resources_in_maintenance_mode_are_none() {
         (Class::Invalid, Kind::Unsupported)
     );
     let fault = connection
-        .reset(ResetRequest { graceful: false })
+        .reset(ResetRequest { graceful: false }, &[])
         .await
         .expect_err("not allowed");
     assert_eq!(
@@ -192,7 +192,7 @@ async fn a_reset_uses_the_connection_of_the_identity_and_names_the_partitions() 
     let connection = connected(&fleet, "worker-1", ClientRole::Admin).await;
     connection.identity().await.expect("identity");
     let actor = connection
-        .reset(ResetRequest { graceful: true })
+        .reset(ResetRequest { graceful: true }, &[])
         .await
         .expect("accepted");
     assert!(!actor.is_empty());
@@ -277,7 +277,7 @@ async fn the_outcome_of_a_reset_that_failed_is_known_or_unknown() {
         let hangs = action == Action::Hang;
         node.fault(Fault::on("Reset", action).times(1));
         let connection = connected(&fleet, "cp-1", ClientRole::Admin).await;
-        let reset = connection.reset(ResetRequest { graceful: true });
+        let reset = connection.reset(ResetRequest { graceful: true }, &[]);
         let result = if hangs {
             hanging(&node, LIMIT, reset).await
         } else {
@@ -416,7 +416,7 @@ async fn the_lease_bounds_every_call() {
     for lost in [false, true] {
         held.store(!lost, Ordering::SeqCst);
         let fault = connection
-            .reset(ResetRequest { graceful: true })
+            .reset(ResetRequest { graceful: true }, &[])
             .await
             .expect_err("not sent");
         assert_eq!(
@@ -478,7 +478,7 @@ async fn a_broken_connection_stays_broken() {
     .await;
     let before = node.calls().len();
     let fault = connection
-        .reset(ResetRequest { graceful: false })
+        .reset(ResetRequest { graceful: false }, &[])
         .await
         .expect_err("broken");
     assert_eq!(

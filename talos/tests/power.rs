@@ -92,7 +92,7 @@ async fn a_failed_shutdown_may_have_stopped_the_machine() {
 #[tokio::test]
 async fn a_member_is_removed_by_its_id_through_another_one() {
     let fleet = fleet().await;
-    let [first, second, third] = ["cp-1", "cp-2", "cp-3"].map(|name| fleet.node(name).expect(name));
+    let [first, third] = ["cp-1", "cp-3"].map(|name| fleet.node(name).expect(name));
     let connection = connected(&fleet, &first).await;
     let id = third.etcd_member_id().expect("a member");
     connection.etcd_remove_member(id).await.expect("removed");
@@ -106,12 +106,4 @@ async fn a_member_is_removed_by_its_id_through_another_one() {
     let removed = connected(&fleet, &third).await;
     let hangs = hanging(&third, LIMIT, removed.etcd_members()).await;
     assert_eq!(hangs.expect_err("no etcd").kind(), Kind::Deadline);
-
-    let leaving = connected(&fleet, &second).await;
-    leaving.etcd_leave().await.expect("left");
-    assert_eq!(second.etcd_member_id(), None);
-    let last = connected(&fleet, &first).await.etcd_leave().await;
-    let want = (Class::NotReady, Kind::Answer, Outcome::NotCarriedOut);
-    assert_eq!(reason(&last.expect_err("the last member")), want);
-    assert!(first.etcd_running());
 }

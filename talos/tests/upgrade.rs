@@ -66,7 +66,7 @@ async fn both_apis_end_on_the_new_version() {
     assert_eq!(reason(&unknown), (Class::Invalid, Outcome::NotCarriedOut));
     let name = old.pull_image(UpgradeApi::Machine, &first).await;
     assert_eq!(name.expect("pulled"), first);
-    boots(&node, old.upgrade(&first, false)).await;
+    boots(&node, old.upgrade(&first, false, false)).await;
     assert_eq!(node.talos_version(), "v1.13.9");
 
     let new = connected(&fleet, &node).await;
@@ -95,7 +95,7 @@ async fn a_missing_image_has_no_effect() {
     let unpulled = connection.install(&image("v1.14.0")).await;
     let unpulled = unpulled.expect_err("not pulled");
     assert_eq!(reason(&unpulled), (Class::Gone, Outcome::NotCarriedOut));
-    let invalid = connection.upgrade(missing, false).await;
+    let invalid = connection.upgrade(missing, false, false).await;
     let invalid = invalid.expect_err("missing");
     assert_eq!(invalid.outcome(), Outcome::NotCarriedOut);
     assert!(node.installs().is_empty());
@@ -110,7 +110,7 @@ async fn a_failed_installer_leaves_the_old_version() {
     let refused = install(&connection, "v1.16.0").await.expect("ended");
     assert_eq!(refused.exit_code, 4);
     assert!(refused.output.contains("1.13.9 is too old"), "{refused:?}");
-    boots(&node, connection.upgrade(&image("v1.16.0"), false)).await;
+    boots(&node, connection.upgrade(&image("v1.16.0"), false, false)).await;
     assert_eq!(node.talos_version(), "v1.13.9");
     assert!(node.installs().is_empty());
 }
@@ -157,7 +157,10 @@ async fn the_old_call_requires_a_healthy_etcd_unless_it_is_forced() {
     let [node, other] = ["cp-1", "cp-3"].map(|name| fleet.node(name).expect(name));
     let (connection, image) = (connected(&fleet, &node).await, image("v1.14.1"));
     let refuses = async |text: &str| {
-        let error = connection.upgrade(&image, false).await.expect_err(text);
+        let error = connection
+            .upgrade(&image, false, false)
+            .await
+            .expect_err(text);
         assert_eq!(reason(&error), (Class::NotReady, Outcome::NotCarriedOut));
         assert!(error.describe(str::to_owned).contains(text), "{error}");
     };
@@ -165,7 +168,7 @@ async fn the_old_call_requires_a_healthy_etcd_unless_it_is_forced() {
     refuses("is not healthy").await;
     other.remove_from_etcd().expect("removed");
     refuses("member count(2)").await;
-    boots(&node, connection.upgrade(&image, true)).await;
+    boots(&node, connection.upgrade(&image, true, false)).await;
     assert_eq!(node.talos_version(), "v1.14.1");
 }
 

@@ -344,8 +344,7 @@ test("HTML from a machine or an Event stays text, also on a phone", async ({ ali
   await expect(page.getByRole("main").locator("img")).toHaveCount(0);
   kubectl(`delete talosmachine ${name}`);
 
-  // Earlier releases had this address.
-  await page.goto(`${local.url}/nodes/prod-cp-1`);
+  await page.goto(`${local.url}/machines/prod-cp-1`);
   await expect(page.getByText("Conditions")).toBeVisible();
   await inspect(page, "node");
   await page.setViewportSize({ width: 360, height: 740 });

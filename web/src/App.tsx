@@ -14,7 +14,7 @@ import {
   IconSun,
 } from "@tabler/icons-react";
 import { Fragment, type JSX } from "react";
-import { Link, Redirect, Route, Switch, useLocation } from "wouter";
+import { Link, Route, Switch, useLocation } from "wouter";
 import { Health, token } from "./api/client";
 import { useLive } from "./api/live";
 import { Empty, Loading, Note, Page, toneOf } from "./components/Page";
@@ -87,7 +87,6 @@ function Routes(): JSX.Element {
       <Route path="/clusters/:name">{({ name }) => <ClusterPage key={name} name={name} />}</Route>
       <Route path="/machines" component={Machines} />
       <Route path="/machines/:name/:tab?">{({ name, tab }) => <MachinePage key={name} name={name} tab={tab} />}</Route>
-      <Route path="/nodes/*?">{() => <Redirect to={location.pathname.replace("/nodes", "/machines") + location.search} replace />}</Route>
       <Route path="/add" component={AddMachine} />
       <Route path="/add/:name">{({ name }) => <ReclaimPage key={name} name={name} />}</Route>
       <Route path="/operations" component={Operations} />

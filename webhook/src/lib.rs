@@ -27,7 +27,6 @@ mod metrics;
 mod offline;
 mod paths;
 mod ports;
-mod released;
 mod request;
 mod review;
 mod routes;
@@ -48,11 +47,6 @@ pub use ports::cache::{Cache, Caches};
 pub use ports::live::LiveCluster;
 pub use ports::{
     Access, AccessQuestion, AccessReviewer, BundleLookup, LookupError, Page, References, Selector,
-};
-#[allow(deprecated)]
-pub use released::{
-    Answer, Called, Candidates, Cause, Change, ClusterLookup, Denial, Facts, FieldError, Findings,
-    Guards, Judged, Paths, Questions, Rule, Seen, Snapshot, Verb, Verdict, Warning, judge,
 };
 pub use routes::MAX_BODY_BYTES;
 pub use rules::patch_secret::{PatchSecretError, patch_text};

@@ -27,10 +27,6 @@ pub struct AccessReview {
     pub what: String,
 }
 
-/// The earlier name of [`AccessReview`].
-#[deprecated(since = "0.2.0", note = "use `AccessReview`")]
-pub type Asked = AccessReview;
-
 /// An in-memory API server. By default it grants every permission and contains the cluster `prod` and the Secret
 /// `pasted` with a talosconfig.
 #[derive(Debug)]
@@ -123,12 +119,6 @@ impl Stub {
         let log = self.log.as_ref().map(Mutex::lock);
         log.map(|log| log.unwrap_or_else(PoisonError::into_inner).clone())
             .unwrap_or_default()
-    }
-
-    /// The earlier name of [`Self::access_reviews`].
-    #[deprecated(since = "0.2.0", note = "use `access_reviews`")]
-    pub fn asked(&self) -> Vec<AccessReview> {
-        self.access_reviews()
     }
 
     async fn wait(&self) -> Result<(), LookupError> {

@@ -39,7 +39,6 @@ const FIELDS: [(&str, Form); 15] = [
 /// Why a secrets bundle cannot be used to install machines. The messages name a field, but never
 /// contain its value.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum ValueError {
     /// The file cannot be read, or it is encrypted.
     #[error("the secrets bundle cannot be used: {0}")]

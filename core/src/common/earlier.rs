@@ -12,15 +12,6 @@ pub(crate) fn is_refusal_of_policy(message: &str) -> bool {
         )
 }
 
-/// Translates a warning that a release up to 0.5.0 stored for a reclaim's inspection into the
-/// current wording.
-pub(crate) fn inspection_warning(warning: &str) -> String {
-    warning
-        .replace("it answers at", "it responds at")
-        .replace("does not answer on", "does not respond on")
-        .replace("these claims:", "these PVCs:")
-}
-
 /// Whether a `Complete` message from a release up to 0.6.0 says that an upgrade was withdrawn.
 pub(crate) fn is_withdrawal(message: &str) -> bool {
     message

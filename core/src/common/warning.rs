@@ -8,7 +8,6 @@ use std::fmt;
 
 /// A warning about a valid request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Warning {
     /// The category of the warning.
     pub kind: WarningKind,

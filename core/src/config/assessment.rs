@@ -14,8 +14,8 @@ use crate::earlier::effects::{
 use crate::last_change::LastChange;
 use ichor_crds::{Install, TalosMachine};
 use ichor_machineconfig::{
-    Concealed, Config, DIFFERENCES_MAX, Detail, Difference, Effect, Inventory, disk_expression,
-    effect, size_in_bytes,
+    Concealed, Config, DIFFERENCES_MAX, Difference, Effect, Inventory, disk_expression, effect,
+    size_in_bytes,
 };
 use serde_json::{Value, json};
 
@@ -49,13 +49,12 @@ impl Assessment {
             return by_table;
         }
         let config = by_table.config.clone().in_order_of(current);
-        let mut details = concealed.details(current, &config);
-        let assumed_disk = lower_effects(&mut details, machine, last, current, &config);
-        let differences: Vec<_> = details
-            .into_iter()
-            .map(|detail| detail.difference)
-            .collect();
-        if differences == by_table.differences && config == by_table.config {
+        let mut differences = concealed.diff_by_name(current, &config);
+        let assumed_disk = lower_effects(&mut differences, machine, last, current, &config);
+        let is_same = differences.len() == by_table.differences.len()
+            && std::iter::zip(&differences, &by_table.differences)
+                .all(|(by_name, by_position)| by_name.is_same_change(by_position));
+        if is_same && config == by_table.config {
             return by_table;
         }
         let was_held = keeps_wipe_for_ephemeral(machine, &by_table.config)
@@ -90,9 +89,9 @@ pub fn differences_to_show(
         return concealed.diff(current, rendered);
     }
     let ordered = rendered.clone().in_order_of(current);
-    let mut details = concealed.details(current, &ordered);
-    lower_effects(&mut details, machine, last, current, &ordered);
-    details.into_iter().map(Detail::labelled).collect()
+    let mut differences = concealed.diff_by_name(current, &ordered);
+    lower_effects(&mut differences, machine, last, current, &ordered);
+    differences.into_iter().map(Difference::labelled).collect()
 }
 
 /// Whether a path selects the installation disk.
@@ -120,27 +119,26 @@ pub(crate) fn is_ephemeral(path: &str) -> bool {
 ///
 /// Returns the new installation disk if a lowered effect assumes that Talos runs from that disk.
 fn lower_effects(
-    details: &mut [Detail],
+    differences: &mut [Difference],
     machine: &TalosMachine,
     last: &LastChange,
     current: &Config,
     rendered: &Config,
 ) -> Option<Install> {
     // The list is cut off, and its last entry stands for all differences that are not listed.
-    if details.len() >= DIFFERENCES_MAX {
+    if differences.len() >= DIFFERENCES_MAX {
         return None;
     }
     let mut assumed_disk = None;
-    for detail in details {
-        if is_live_feature(detail) && keeps_reboot_for_features(machine, rendered) {
-            detail.is_live_since_1_14 = false;
+    for difference in differences {
+        if is_live_feature(difference) && keeps_reboot_for_features(machine, rendered) {
+            difference.is_live_since_1_14 = false;
         }
-        let difference = &mut detail.difference;
         let needs_wipe = difference.effect == Effect::Installation;
         // Talos does not reload udev when its last rule is removed.
         let removes_last_udev_rule = difference.path.starts_with("machine.udev")
             && find(rendered, MAIN, "/machine/udev/rules/0").is_none();
-        if detail.is_live_since_1_14 && runs_1_14_or_later(machine) && !removes_last_udev_rule {
+        if difference.is_live_since_1_14 && runs_1_14_or_later(machine) && !removes_last_udev_rule {
             difference.effect = Effect::Immediate;
         } else if needs_wipe && is_install_disk(&difference.path) {
             if is_revert(last, current, rendered, is_install_disk) {
@@ -172,8 +170,8 @@ fn lower_effects(
 }
 
 /// Whether a difference is in `machine.features`, and Talos applies it at once from 1.14 on.
-fn is_live_feature(detail: &Detail) -> bool {
-    detail.is_live_since_1_14 && detail.difference.path.starts_with("machine.features.")
+fn is_live_feature(difference: &Difference) -> bool {
+    difference.is_live_since_1_14 && difference.path.starts_with("machine.features.")
 }
 
 /// Whether the machine is known to run Talos 1.14 or later. Alphas and betas of 1.14.0 do not

@@ -379,6 +379,8 @@ fn exact_changes(current: &Config, rendered: &Config, concealed: &Concealed) -> 
             current: None,
             rendered: Some(concealed.mask(Acceptance::WITHOUT_TRY, &rendered.to_yaml())),
             effect: Effect::Reboot,
+            is_live_since_1_14: false,
+            note: None,
         }];
     }
     full_differences.retain(|difference| is_of_network(difference) || is_of_api_server(difference));

@@ -4,7 +4,7 @@
 use super::origins::Origins;
 use super::prediction::{Edit, Predictor, add_holds};
 use super::upgrades::Upgrades;
-use super::{Change, Membership, Setting, Side, assumed, released};
+use super::{Change, Membership, Setting, Side, assumed, unblocking};
 use crate::HasConditions as _;
 use crate::Parsed;
 use crate::common::text::listed;
@@ -71,7 +71,7 @@ impl<'a> Commit<'a> {
         machine: &TalosMachine,
     ) -> Change {
         let mut change = Change {
-            unknown: released::by_machine_edits(
+            unknown: unblocking::by_machine_edits(
                 old_machine,
                 &self.old.cluster.spec,
                 machine,

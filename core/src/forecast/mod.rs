@@ -10,9 +10,9 @@ mod machine;
 mod origins;
 mod outcome;
 mod prediction;
-mod released;
 mod side;
 mod timing;
+mod unblocking;
 mod upgrades;
 
 pub use assumed::running_status;
@@ -79,7 +79,7 @@ pub fn forecast(old: &Side, new: &Side) -> Forecast {
             .collect(),
         groups,
         hostnames,
-        unknown: released::by_cluster_edits(
+        unknown: unblocking::by_cluster_edits(
             &old.cluster.spec,
             &new.cluster.spec,
             &needed_acceptances,

@@ -6,7 +6,7 @@
 use super::Setting;
 use crate::config::configuration::Objects;
 use crate::config::tested::TestedPatches;
-use ichor_machineconfig::{Concealed, Config, Detail, Secrets};
+use ichor_machineconfig::{Concealed, Config, Difference, Secrets};
 use kube::{Resource, ResourceExt as _};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -47,7 +47,7 @@ impl Origins {
         let key = CacheKey {
             settings: self
                 .concealed
-                .details(current, next)
+                .diff_by_name(current, next)
                 .into_iter()
                 .map(to_setting)
                 .collect(),
@@ -64,7 +64,7 @@ impl Origins {
                 // The render fails if other objects need the reverted edit. The differences are
                 // then still listed, but without this source.
                 if let Ok(config) = reverted.render_using(Some(current), secrets, tested) {
-                    let remaining = self.concealed.details(current, &config);
+                    let remaining = self.concealed.diff_by_name(current, &config);
                     add_source(&mut settings, &remaining, &source);
                 }
             };
@@ -88,12 +88,11 @@ impl Origins {
 /// Adds `source` to each setting that is not among the differences that remain when the edit of
 /// `source` is reverted. List indexes are ignored, because the revert may move an item to another
 /// position.
-fn add_source(settings: &mut [Setting], remaining: &[Detail], source: &str) {
-    let mut remaining: Vec<&Detail> = remaining.iter().collect();
+fn add_source(settings: &mut [Setting], remaining: &[Difference], source: &str) {
+    let mut remaining: Vec<&Difference> = remaining.iter().collect();
     for setting in settings {
-        let is_same = |detail: &&Detail| {
-            let other = &detail.difference;
-            detail.note == setting.note
+        let is_same = |other: &&Difference| {
+            other.note == setting.note
                 && other.rendered == setting.new
                 && other.current == setting.old
                 && without_indexes(&other.path).eq(without_indexes(&setting.path))
@@ -111,11 +110,10 @@ fn without_indexes(path: &str) -> impl Iterator<Item = &str> {
     path.split(['[', ']']).step_by(2)
 }
 
-fn to_setting(detail: Detail) -> Setting {
-    let difference = detail.difference;
+fn to_setting(difference: Difference) -> Setting {
     Setting {
         path: difference.path,
-        note: detail.note,
+        note: difference.note,
         old: difference.current,
         new: difference.rendered,
         sources: Vec::new(),

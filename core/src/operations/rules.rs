@@ -249,7 +249,7 @@ mod tests {
         ] {
             for pause in [pause_machine as Change, pause_cluster] {
                 let mut facts = snapshot(kind);
-                if !kind.is_of_one_machine() {
+                if facts.operation.spec.node.is_none() {
                     let mut specs = requests().into_iter().map(|(_, spec)| spec);
                     facts.operation.spec = specs.find(|spec| spec.kind == kind).expect("a request");
                 }

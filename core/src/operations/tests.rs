@@ -49,7 +49,13 @@ pub(crate) fn machine(name: &str, hostname: &str, role: &str) -> TalosMachine {
 /// Returns a new operation on the worker `worker-7`, or on the whole cluster, at second 100.
 pub(crate) fn snapshot(kind: OperationKind) -> OperationFacts {
     let mut spec = json!({"clusterRef": {"name": "prod"}, "kind": kind});
-    if kind.is_of_one_machine() {
+    if matches!(
+        kind,
+        OperationKind::Reboot
+            | OperationKind::Reset
+            | OperationKind::Remove
+            | OperationKind::PowerOff
+    ) {
         spec["node"] = json!({"name": "worker-7", "machine": UUID, "confirm": "worker-7"});
     }
     let spec = serde_json::from_value(spec).expect("a spec");

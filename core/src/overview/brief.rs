@@ -94,7 +94,7 @@ fn subjects(item: &Item, inventory: &Inventory) -> Vec<String> {
             .iter()
             .map(|name| inventory.label(name).to_owned())
             .collect(),
-        _ => vec![item.subject_in_words()],
+        _ => vec![item.subject.clone()],
     };
     if let Some(first) = subjects.first_mut() {
         *first = with_cluster(first.clone(), &item.cluster, inventory);

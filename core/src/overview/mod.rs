@@ -70,8 +70,6 @@ impl Level {
     }
 }
 
-/// The word with which the [`Item::subject`] of a MachineReclaim begins.
-pub const RECLAIM_SUBJECT: &str = "Reset";
 /// The [`Assessment::word`] of an object that waits for a maintenance window.
 pub const SCHEDULED: &str = "Scheduled";
 /// The [`Assessment::word`] of an object that works, and waits for nothing.
@@ -198,19 +196,6 @@ pub struct Item {
     /// The state of the objects.
     #[serde(flatten)]
     pub assessment: Assessment,
-}
-
-impl Item {
-    /// Returns the subject as people read it. In JSON, the subject of a MachineReclaim keeps the
-    /// word `Reset` for compatibility. People see `Reclaim`, because a reset is a different
-    /// command.
-    pub fn subject_in_words(&self) -> String {
-        if self.kind == inventory::RECLAIM {
-            self.subject.replacen(RECLAIM_SUBJECT, "Reclaim", 1)
-        } else {
-            self.subject.clone()
-        }
-    }
 }
 
 /// Formats a time to the minute: `2026-12-01 12:04 UTC`

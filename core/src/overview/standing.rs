@@ -249,7 +249,7 @@ impl Item {
         if [CLUSTER, MACHINE].contains(&self.kind) {
             progress(&self.assessment)
         } else {
-            self.subject_in_words()
+            self.subject.clone()
         }
     }
 }

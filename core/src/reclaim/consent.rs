@@ -2,12 +2,12 @@
 //! identity or host name of the machine changed, if more would be destroyed, or if etcd is in a worse state. It is also refused if the
 //! consent has expired [consent-expires]. A wipe that destroys less is accepted, and so is better health.
 
+use super::earlier;
 use super::facts::Facts;
 use super::rules::Assessment;
 use super::step::Ending;
 use super::tries;
 use crate::cluster::quorum::{self, Effect};
-use crate::common::earlier;
 use crate::common::text::{lines, listed};
 use crate::common::time::elapsed;
 use ichor_crds::conditions::WAITING;

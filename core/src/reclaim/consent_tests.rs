@@ -464,7 +464,7 @@ fn an_expired_consent_says_why_it_could_not_be_used() {
 }
 
 #[test]
-fn a_warning_that_an_earlier_release_has_shown_needs_no_new_consent() {
+fn a_stored_warning_in_other_words_needs_no_new_consent() {
     for (stored, fresh, is_shown) in [
         (
             "it answers at its own address",

@@ -5,6 +5,7 @@
 
 mod approved;
 mod consent;
+mod earlier;
 mod facts;
 mod next;
 mod node;

@@ -180,14 +180,11 @@ pub(crate) fn describe_subnets(fields: &[&str]) -> String {
 /// in `machine.files` are left out, except for containerd's customization, which is the only file
 /// there that a controller reads.
 pub fn staged(running: &Config, next: &Config) -> Vec<Difference> {
-    let mut details = Concealed::default().details(running, next);
-    details.retain(|detail| {
-        detail.is_live_since_1_14 || !detail.difference.path.starts_with("machine.files")
+    let mut differences = Concealed::default().diff_by_name(running, next);
+    differences.retain(|difference| {
+        difference.is_live_since_1_14 || !difference.path.starts_with("machine.files")
     });
-    details
-        .into_iter()
-        .map(|detail| detail.difference)
-        .collect()
+    differences
 }
 
 /// Returns the names of the controllers that Ichor looks for in the log.

@@ -190,19 +190,3 @@ impl TalosOperationSpec {
             .and_then(|it| it.target.as_ref()))
     }
 }
-
-impl OperationKind {
-    /// Whether the kind has the block `node`. A reboot may have the block `rollingReboot` instead.
-    pub fn is_of_one_machine(self) -> bool {
-        matches!(
-            self,
-            Self::Reboot | Self::Reset | Self::Remove | Self::PowerOff
-        )
-    }
-
-    /// Whether Ichor carries out operations of this kind, which it does for all.
-    #[allow(clippy::unused_self, reason = "the signature is released")]
-    pub fn is_carried_out(self) -> bool {
-        true
-    }
-}

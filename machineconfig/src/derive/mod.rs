@@ -138,13 +138,6 @@ impl Setting {
         self.secrecy().is_some()
     }
 
-    /// A more lenient [`Self::may_be_secret`], for a setting that a user keeps in an unencrypted
-    /// file. The content of a well-known configuration file, such as `nfsmount.conf`, counts as
-    /// secret only if it looks like a credential.
-    pub fn looks_secret(&self) -> bool {
-        self.secrecy_in_file().is_some()
-    }
-
     /// Returns why [`Self::may_be_secret`] is true.
     pub fn secrecy(&self) -> Option<Secrecy> {
         let nest = |value, name: &String| json!({name: value});
@@ -153,7 +146,9 @@ impl Setting {
         secret::find_secrecy(&document, None)
     }
 
-    /// Returns why [`Self::looks_secret`] is true.
+    /// A more lenient [`Self::secrecy`], for a setting that a user keeps in an unencrypted file.
+    /// The content of a well-known configuration file, such as `nfsmount.conf`, counts as secret
+    /// only if it looks like a credential.
     pub fn secrecy_in_file(&self) -> Option<Secrecy> {
         let mut rest = self.clone();
         rest.value.iter_mut().for_each(secret::remove_plain_files);

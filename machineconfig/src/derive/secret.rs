@@ -7,7 +7,6 @@ use std::fmt;
 
 /// Why a setting may be secret.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Secrecy {
     /// The setting has a value in the named field, which is meant for credentials or free text.
     Field(String),

@@ -25,8 +25,8 @@ impl Comparison<'_> {
             let start = self.found.len();
             self.compare_named_item(Some(entry), None, field, place.item(index));
             if new_names.contains(&entry[field].as_str()) {
-                for detail in self.found.iter_mut().skip(start) {
-                    detail.note = Some(format!(
+                for difference in self.found.iter_mut().skip(start) {
+                    difference.note = Some(format!(
                         "only a duplicate; another entry with this {field} stays"
                     ));
                 }
@@ -59,9 +59,9 @@ impl Comparison<'_> {
         }
         let start = self.found.len();
         self.compare(old, new, place);
-        for detail in self.found.iter_mut().skip(start) {
-            detail.note = (!notes.is_empty()).then(|| notes.join(", "));
-            detail.is_live_since_1_14 = effects::is_live_file(old, new);
+        for difference in self.found.iter_mut().skip(start) {
+            difference.note = (!notes.is_empty()).then(|| notes.join(", "));
+            difference.is_live_since_1_14 = effects::is_live_file(old, new);
         }
     }
 }

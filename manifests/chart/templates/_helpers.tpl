@@ -4,7 +4,7 @@ app.kubernetes.io/name: ichor
 app.kubernetes.io/version: {{ include "ichor.label" .Chart.AppVersion }}
 app.kubernetes.io/managed-by: {{ include "ichor.label" .Release.Service }}
 helm.sh/chart: {{ include "ichor.label" (printf "%s-%s" .Chart.Name .Chart.Version) }}
-{{- with (.Values.global).commonLabels }}
+{{- with .Values.global.commonLabels }}
 {{ toYaml . }}
 {{- end }}
 {{- end }}
@@ -76,7 +76,7 @@ files: pattern; root: $; labels, annotations: more of them, for all these object
 {{- if not (and (get $object "kind") (get $object "metadata")) }}{{ fail (printf "%s of this chart is damaged: use the whole folder manifests/chart" $path) }}{{ end }}
 {{- $metadata := get $object "metadata" }}
 {{- $_ := set $metadata "labels" (merge (default (dict) $metadata.labels) $labels) }}
-{{- $more := merge (dict) $annotations (ternary (default (dict) ($root.Values.serviceAccount).annotations) (dict) (eq $object.kind "ServiceAccount")) }}
+{{- $more := merge (dict) $annotations (ternary (default (dict) $root.Values.serviceAccount.annotations) (dict) (eq $object.kind "ServiceAccount")) }}
 {{- if $more }}
 {{- $_ := set $metadata "annotations" (merge (default (dict) $metadata.annotations) $more) }}
 {{- end }}

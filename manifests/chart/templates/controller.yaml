@@ -1,8 +1,7 @@
-{{- /* helm upgrade --reuse-values from an earlier chart has none of the newer values. */ -}}
-{{- $webhook := (.Values.ports).webhook | default 9443 | int -}}
-{{- $admin := (.Values.ports).admin | default 8080 | int -}}
+{{- $webhook := .Values.ports.webhook | int -}}
+{{- $admin := .Values.ports.admin | int -}}
 {{- if eq $webhook $admin }}{{ fail "ports.webhook and ports.admin must differ" }}{{ end -}}
-{{- $claims := (.Values.backups).claims | default list -}}
+{{- $claims := .Values.backups.claims -}}
 # Runs the reconcilers (one leader) and the webhook (every replica) in one process.
 apiVersion: apps/v1
 kind: Deployment
@@ -37,7 +36,7 @@ spec:
     metadata:
       labels:
         {{- include "ichor.selector" . | nindent 8 }}
-        {{- with merge (dict) (.Values.podLabels | default dict) ((.Values.global).commonLabels | default dict) }}
+        {{- with merge (dict) (.Values.podLabels | default dict) (.Values.global.commonLabels | default dict) }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
       {{- with .Values.podAnnotations }}

@@ -1,5 +1,4 @@
-{{- /* helm upgrade --reuse-values from an earlier chart has no ui. */ -}}
-{{- if (.Values.ui).enabled }}
+{{- if .Values.ui.enabled }}
 # The web page. Its account has no role: it only supplies the address and the CA of the API server, and every call has the user's token.
 apiVersion: v1
 kind: ServiceAccount
@@ -36,7 +35,7 @@ spec:
     matchLabels: {app.kubernetes.io/name: ichor, app.kubernetes.io/component: ui}
   template:
     metadata:
-      labels: {{ merge (dict "app.kubernetes.io/name" "ichor" "app.kubernetes.io/component" "ui") ((.Values.global).commonLabels | default dict) | toJson }}
+      labels: {{ merge (dict "app.kubernetes.io/name" "ichor" "app.kubernetes.io/component" "ui") (.Values.global.commonLabels | default dict) | toJson }}
     spec:
       serviceAccountName: ichor-ui
       {{- with .Values.imagePullSecrets }}

@@ -188,7 +188,7 @@ impl Machines {
                 let connection = fresh.into_connection(&self.leader)?;
                 tracing::info!(address = %connection.address(), graceful, "sending the reset");
                 self.metrics.reset_sent();
-                let sent = connection.reset_with(ResetRequest { graceful }, &wiped);
+                let sent = connection.reset(ResetRequest { graceful }, &wiped);
                 answer(sent.await, "the reset")
             }
             Order::Install {
@@ -201,7 +201,7 @@ impl Machines {
                 tracing::info!(address = %connection.address(), image, ?call, "installing an image");
                 match call {
                     InstallCall::Upgrade { force, power_cycle } => {
-                        let sent = connection.upgrade_with(image, force, power_cycle);
+                        let sent = connection.upgrade(image, force, power_cycle);
                         answer(sent.await, "the upgrade")
                     }
                     InstallCall::Lifecycle => install(&connection, image).await,

@@ -105,7 +105,7 @@ pub fn cluster_view(
             .map(|item| {
                 visible(&format!(
                     "{} ({}): {}",
-                    item.subject_in_words(),
+                    item.subject,
                     item.names.concat(),
                     item.assessment.in_words()
                 ))

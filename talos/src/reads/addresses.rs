@@ -26,7 +26,6 @@ const FLAG_SECONDARY: u32 = 1;
 
 /// The global addresses of a machine.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Addresses {
     /// The addresses that Talos or the platform has assigned, including Talos's virtual IP
     /// addresses, and the primary address in each network.
@@ -37,7 +36,6 @@ pub struct Addresses {
 
 /// A global address of a machine, with its link.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct LinkAddress {
     /// The address.
     pub ip: IpAddr,

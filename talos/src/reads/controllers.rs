@@ -16,7 +16,6 @@ const LINE_MAX: usize = 256;
 
 /// A start or a failure of a controller. The error is left out, because it may quote secrets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct ControllerEvent<'a> {
     /// The name, such as `k8s.KubeletSpecController`.
     pub controller: &'a str,

@@ -22,7 +22,6 @@ const WORKING: [i32; 2] = [0, 6];
 
 /// The names of a link.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct LinkNames {
     /// Its name, such as `enp2s0`.
     pub name: String,

@@ -12,7 +12,7 @@ use crate::resource::Type;
 use jiff::Timestamp;
 use serde::Deserialize;
 
-pub(crate) const STATIC_PODS: Type = Type {
+const STATIC_PODS: Type = Type {
     namespace: "k8s",
     name: "StaticPods.kubernetes.talos.dev",
 };
@@ -31,7 +31,6 @@ const UNMET_MAX: usize = 8;
 /// The readiness that Talos reports. Talos checks its conditions only at the stages `booting` and
 /// `running`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Readiness {
     /// The stage.
     pub stage: Stage,

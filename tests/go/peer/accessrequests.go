@@ -10,7 +10,6 @@ import (
 	"encoding/pem"
 	"errors"
 	"strings"
-	"time"
 
 	"k8s.io/apimachinery/pkg/util/validation/field"
 )
@@ -34,16 +33,8 @@ func (s *AccessRequestSpec) fields(*dependencies) field.ErrorList {
 		errs = append(errs, field.Required(specPath.Child("reason"), "say why the access is needed, for whoever decides"))
 	}
 
-	if duration, err := time.ParseDuration(s.Duration); err != nil || duration < 10*time.Minute || duration > 168*time.Hour {
-		errs = append(errs, field.Invalid(specPath.Child("duration"), s.Duration, "must be a duration from 10m to 168h, such as 8h"))
-	}
-
 	if err := validateCSR(s.CSR); err != nil {
 		errs = append(errs, field.Forbidden(specPath.Child("csr"), err.Error()))
-	}
-
-	if s.Approval != "" && s.Approval != "Pending" {
-		errs = append(errs, field.Forbidden(specPath.Child("approval"), "a request begins as Pending: another person decides"))
 	}
 
 	return errs

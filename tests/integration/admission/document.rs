@@ -1,4 +1,4 @@
-//! Tests every rule with kubectl against the webhook alone, and generates the table of `docs/reference/admission.md`.
+//! Tests every rule of the webhook with kubectl against the webhook alone, and generates the table of `docs/reference/admission.md`.
 
 use crate::admission::rules::{Attempt, Row, fixtures, table, try_all};
 use crate::admission::webhook_only::{refused, webhook_only};
@@ -9,7 +9,9 @@ use serde_json::Value;
 async fn every_rule_accepts_and_refuses_its_examples() -> Result<()> {
     let admin = webhook_only().await?.plane.kubectl();
     fixtures::set_up(&admin).await?;
-    let wrong = try_all(&admin, |row, output| refused(output, row.message)).await?;
+    let mut rows = table::all();
+    rows.retain(|row| !row.is_only_in_crd);
+    let wrong = try_all(&admin, rows, |row, output| refused(output, row.message)).await?;
     ensure!(wrong.is_empty(), "{}", wrong.join("\n"));
     Ok(())
 }
@@ -32,7 +34,7 @@ fn the_document_matches_the_table() -> Result<()> {
 
 const HEAD: &str = "# What admission accepts and refuses
 
-The rules of Ichor's webhook by kind, each with an accepted example, a rejected one and its message. A test runs every row with
+The main rules of admission by kind, each with an accepted example, a rejected one and its message. A test runs every row with
 kubectl on a real API server (`tests/integration/admission/rules`). `make generate` writes this page from the same table.
 
 In the tables, *create* creates an object with the spec above the table, after merging the given JSON into it. A *verb* is a verb of
@@ -41,7 +43,7 @@ The user *editor* may write every object of Ichor but has none of these four ver
 role `ichor-approver`, and *bob* has every permission. Short names of annotations, such as `abandon`, have the prefix `ichor.maesh.dev/`.
 The [glossary](../concepts.md#glossary) explains terms such as *contract*.
 
-Some rules are also in a CRD or an [admission policy](#policies), and so apply even without the webhook. The API server checks these
+A message that ends with *(CRD)* comes from the CRD. Some rules of the webhook are also in a CRD or an [admission policy](#policies), and so apply even without the webhook. The API server checks these
 first, so you see their message instead. The table shows that message after *first:*. A request that changes only metadata is checked only
 by the rules about metadata. Immutable fields stay immutable while an object is being deleted.
 
@@ -88,7 +90,8 @@ fn line(row: &Row) -> String {
         ..
     } = row;
     let first = first.map(|words| format!(" (first: {words})"));
-    let message = cell(&format!("{message}{}", first.unwrap_or_default()));
+    let source = if row.is_only_in_crd { " (CRD)" } else { "" };
+    let message = cell(&format!("{message}{source}{}", first.unwrap_or_default()));
     format!(
         "| {rule} | {} | {} | {message} |\n",
         describe(accepted),

@@ -10,15 +10,17 @@ use ichor_ground::controller::NAMESPACE;
 use ichor_ground::{ClusterSetup, eventually};
 use serde_json::{Value, json};
 
-/// Returns an object of each kind except MachineReclaim and TalosCluster, each with a change that is always refused and the message of the
-/// refusal.
-fn objects(cluster: &str, number: u8) -> Vec<(Value, Value, &'static str)> {
+/// A change of a spec that the webhook always refuses, and the message.
+type Refusal = (Value, &'static str);
+
+/// Returns an object of each kind except MachineReclaim and TalosCluster, each with its refused change.
+fn objects(cluster: &str, number: u8) -> Vec<(Value, Option<Refusal>)> {
     let uuid = format!("9f0c0000-0042-3510-8052-b4c04f4632{number:02x}");
     let crds = ichor_crds::all_crds().into_iter();
     let mut kinds: Vec<String> = crds.map(|(_, crd)| crd.spec.names.kind).collect();
     kinds.retain(|kind| kind != "MachineReclaim" && kind != "TalosCluster");
     let objects = kinds.iter().map(|kind| {
-        let (own, change, why) = refused_change(kind, &uuid);
+        let (own, refusal) = refused_change(kind, &uuid);
         let mut object = fixtures::example(kind);
         object["metadata"]["name"] = json!(if kind == "TalosMachine" {
             uuid.clone()
@@ -32,33 +34,30 @@ fn objects(cluster: &str, number: u8) -> Vec<(Value, Value, &'static str)> {
         if let Some(fields) = object["spec"].as_object_mut() {
             fields.retain(|_, value| !value.is_null());
         }
-        (object, change, why)
+        (object, refusal)
     });
     objects.collect()
 }
 
-/// Returns changes of the example of a kind, a change that is refused after creation, and the message. Most kinds refuse another cluster.
-fn refused_change(kind: &str, uuid: &str) -> (Value, Value, &'static str) {
+/// Returns changes of the example of a kind, and a change that the webhook refuses after creation. Most kinds refuse another cluster. The
+/// fields of operations and access requests are immutable by the rules of their CRDs.
+fn refused_change(kind: &str, uuid: &str) -> (Value, Option<Refusal>) {
     match kind {
         "TalosMachine" => (
             json!({"approval": "Pending", "endpoint": "10.60.0.7", "identity": {"uuid": uuid, "macs": []}}),
-            json!({"identity": {"serial": "other"}}),
-            "spec.identity: Forbidden: the identity of a machine cannot change",
+            Some((
+                json!({"identity": {"serial": "other"}}),
+                "spec.identity: Forbidden: the identity of a machine cannot change",
+            )),
         ),
-        "TalosOperation" => (
-            json!({"kind": "shutdown", "node": null}),
-            json!({"kind": "reboot", "node": {"name": "cp-1"}}),
-            "spec.kind: Forbidden: cannot be set, cleared or changed after creation",
-        ),
-        "TalosAccessRequest" => (
-            json!({}),
-            json!({"role": "os:admin"}),
-            "spec.role: Forbidden: only approval can change after creation",
-        ),
+        "TalosOperation" => (json!({"kind": "shutdown", "node": null}), None),
+        "TalosAccessRequest" => (json!({}), None),
         _ => (
             json!({}),
-            json!({"clusterRef": {"name": "other"}}),
-            "spec.clusterRef: Forbidden: cannot change after creation; create another",
+            Some((
+                json!({"clusterRef": {"name": "other"}}),
+                "spec.clusterRef: Forbidden: cannot change after creation; create another",
+            )),
         ),
     }
 }
@@ -75,30 +74,26 @@ fn kind_and_name(object: &Value) -> Result<(&str, &str)> {
 async fn objects_being_deleted_are_immutable_except_for_finalizers() -> Result<()> {
     let admin = webhook_only().await?.plane.kubectl();
     add_cluster(&admin, "short-lived").await?;
-    let bundle = json!({"secretsBundleRef": {"name": "other"}});
-    let why = "spec.secretsBundleRef: Forbidden: the secrets bundle of a cluster cannot change";
     let cluster = json!({"kind": "TalosCluster", "metadata": {"name": "short-lived"}});
     let mut all = objects("short-lived", 1);
-    for (object, _, _) in &all {
+    for (object, _) in &all {
         let output = admin
             .pipe(&["create", "-f", "-"], &object.to_string())
             .await?;
         accepted(&output).with_context(|| object.to_string())?;
     }
     // The cluster is deleted first, so that the references of the other objects are invalid.
-    all.insert(0, (cluster, bundle, why));
-    for (object, immutable, why) in &all {
+    all.insert(0, (cluster, None));
+    for (object, refusal) in &all {
         let (kind, name) = kind_and_name(object)?;
         let hold = json!({"metadata": {"finalizers": ["example.com/hold"]}});
         accepted(&admin.merge(kind, name, &hold, EDITOR).await?)?;
         let delete = ["delete", kind, name, "-n", NAMESPACE, "--wait=false"];
         admin.run(&delete).await?;
-        refused(
-            &admin
-                .merge(kind, name, &spec(immutable.clone()), &[])
-                .await?,
-            why,
-        )?;
+        if let Some((change, why)) = refusal {
+            let output = admin.merge(kind, name, &spec(change.clone()), &[]).await?;
+            refused(&output, why)?;
+        }
         let release = json!({"metadata": {"finalizers": null}});
         accepted(&admin.merge(kind, name, &release, EDITOR).await?)?;
         eventually("the deletion of the object", async || {
@@ -120,7 +115,7 @@ async fn approve_and_wipe_apply_to_groups_and_impersonated_users() -> Result<()>
         .granted("editor", &["deciders"], "wipe", "talosmachines")
         .await?;
     let machine = "9f0c0000-0042-3510-8052-b4c04f463202";
-    for (object, _, _) in objects("verbs", 2) {
+    for (object, _) in objects("verbs", 2) {
         if ["TalosMachine", "TalosAccessRequest"].contains(&kind_and_name(&object)?.0) {
             accepted(
                 &admin
@@ -199,7 +194,7 @@ async fn only_the_controller_writes_the_status_of_every_kind() -> Result<()> {
     let cluster = world.cluster(&ClusterSetup::new("recorded")).await?;
     let mut all: Vec<Value> = objects("recorded", 3)
         .into_iter()
-        .map(|(it, _, _)| it)
+        .map(|(it, _)| it)
         .collect();
     let mut reclaim = fixtures::example("MachineReclaim");
     reclaim["spec"]["clusterRef"]["name"] = json!("recorded");

@@ -1,7 +1,7 @@
 //! Tests the rules of admission with everything that the chart installs: CRDs, policies, webhook and roles.
 
 use crate::admission::rules::users::{CAROL, EDITOR, accepted, refused};
-use crate::admission::rules::{Attempt, attempt, fixtures, spec, try_all};
+use crate::admission::rules::{Attempt, attempt, fixtures, spec, table, try_all};
 use crate::conformance::cluster::report_unchecked;
 use crate::conformance::release::Release;
 use anyhow::{Result, ensure};
@@ -19,7 +19,10 @@ pub async fn every_rule(ichor: &Release<'_>) -> Result<()> {
         fixtures::add_cluster(ichor.kubectl(), cluster).await?;
     }
     fixtures::set_up(ichor.kubectl()).await?;
-    let wrong = try_all(ichor.kubectl(), |row, output| {
+    let wrong = try_all(ichor.kubectl(), table::all(), |row, output| {
+        if row.is_only_in_crd {
+            return refused_first(output, row.message);
+        }
         let webhook = refused(output, row.message);
         webhook.or_else(|error| refused_first(output, row.first.ok_or(error)?))
     })

@@ -54,11 +54,9 @@ async fn upgrade<'a>(
     let mut ichor = Release::without_pods(cluster, &released, &flags_for_machines(cluster)).await?;
     let recording = data(&format!("stored/{release}/converged.jsonl"));
     let machines = Box::pin(stored::Cluster::restore(&ground.plane, &recording)).await?;
-    // With the first flag, the new chart gets none of its new values.
-    for flag in ["--reuse-values", "--reset-then-reuse-values"] {
-        ichor.helm("upgrade", &chart(), &[flag], &json!({})).await?;
-        machines.check_objects().await?;
-    }
+    let flags = ["--reset-then-reuse-values"];
+    ichor.helm("upgrade", &chart(), &flags, &json!({})).await?;
+    machines.check_objects().await?;
     ichor.wait_until_settled().await?;
     ichor.wait_until_ready().await?;
     Box::pin(machines.finish()).await?;

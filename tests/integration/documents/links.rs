@@ -36,9 +36,6 @@ const RELEASED: [&str; 27] = [
     "docs/reference/security.md",
 ];
 
-/// Released paths that only point to the new place of their text. The index leaves them out.
-const MOVED: [&str; 3] = ["docs/cli.md", "docs/install.md", "docs/operations.md"];
-
 /// Returns the lines of a page that are not in a code block.
 fn prose(page: &str) -> impl Iterator<Item = &str> {
     page.split("```").step_by(2).flat_map(str::lines)
@@ -120,11 +117,11 @@ fn every_link_and_every_named_page_exists() -> Result<()> {
 fn the_index_lists_every_page_and_released_paths_remain() -> Result<()> {
     let (root, index) = (workspace(), read("docs/README.md")?);
     let readme = root.join("README.md");
-    for path in RELEASED.into_iter().chain(MOVED) {
+    for path in RELEASED {
         ensure!(exists(&readme, path), "a release names {path}");
     }
     let listed = links(&index).map(|path| root.join("docs").join(path));
-    let others = MOVED.into_iter().chain(["README.md", "docs/README.md"]);
+    let others = ["README.md", "docs/README.md"];
     let listed: Vec<_> = listed.chain(others.map(|path| root.join(path))).collect();
     let mut missing = pages()?;
     missing.retain(|page| !listed.contains(page));

@@ -17,6 +17,8 @@ use http::{Request, header};
 use ichor_core::common::schema::Mistake;
 use ichor_core::common::warning::{Warning, WarningKind};
 use ichor_crds::GROUP;
+use k8s_openapi::api::coordination::v1::Lease;
+use k8s_openapi::api::core::v1::Secret;
 use prometheus_client::registry::Registry;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -194,6 +196,14 @@ impl References for FakeApiServer {
     async fn bundle(&self, _: &str, name: &str) -> Result<BundleLookup, LookupError> {
         let cluster_id = name.to_owned();
         Ok(BundleLookup::Sound { cluster_id })
+    }
+
+    async fn secret(&self, _: &str, _: &str) -> Result<Option<Secret>, LookupError> {
+        Ok(None)
+    }
+
+    async fn lease(&self, _: &str, _: &str) -> Result<Option<Lease>, LookupError> {
+        Ok(None)
     }
 
     async fn node_system_uuid(&self, _: &str) -> Result<Option<String>, LookupError> {

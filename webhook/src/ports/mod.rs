@@ -209,15 +209,11 @@ pub trait References: Send + Sync {
         Ok((bundle, defect))
     }
 
-    /// Reads the Secret `name`, for the text of a patch; `None` if it does not exist, which is the default.
-    async fn secret(&self, _namespace: &str, _name: &str) -> Result<Option<Secret>, LookupError> {
-        Ok(None)
-    }
+    /// Reads the Secret `name`, for the text of a patch; `None` if it does not exist.
+    async fn secret(&self, namespace: &str, name: &str) -> Result<Option<Secret>, LookupError>;
 
-    /// Reads the Lease `name`; `None` if it does not exist, which is the default.
-    async fn lease(&self, _namespace: &str, _name: &str) -> Result<Option<Lease>, LookupError> {
-        Ok(None)
-    }
+    /// Reads the Lease `name`; `None` if it does not exist.
+    async fn lease(&self, namespace: &str, name: &str) -> Result<Option<Lease>, LookupError>;
 
     /// The system UUID in the status of Node `name` in Ichor's own cluster; `None` if the Node does not exist.
     async fn node_system_uuid(&self, name: &str) -> Result<Option<String>, LookupError>;

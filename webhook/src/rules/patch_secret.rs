@@ -10,7 +10,6 @@ const MAX_BYTES: usize = 512 << 10;
 
 /// Why a Secret has no usable patch. The messages contain nothing from the Secret's value.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum PatchSecretError {
     /// The Secret does not exist.
     #[error("Secret {} does not exist; create it with the patch in key {:?}", .0.name, .0.key)]

@@ -82,8 +82,8 @@ pub enum Schedule {
 }
 
 impl Schedule {
-    /// Parses a stored schedule. This is more lenient than [`Self::check`], so that schedules which
-    /// earlier releases accepted keep working.
+    /// Parses a stored schedule. This is more lenient than [`Self::check`], because a stored
+    /// schedule may have the name of a day or a month in any field.
     pub fn parse(text: &str) -> Option<Self> {
         let words: Vec<_> = expand_descriptor(text).split_whitespace().collect();
         let text = match words[..] {

@@ -73,7 +73,7 @@ fn an_error_names_the_field() {
     }
 }
 
-/// Earlier releases gave the text to croner as it was.
+/// A stored schedule may have any text that croner accepts, and must keep the times that croner gives it.
 #[test]
 fn stored_schedules_keep_their_times() {
     let days = [

@@ -234,7 +234,7 @@ fn required<'a, B>(
     block.map_or(Request::Incomplete(name), request)
 }
 
-/// Returns the blocks of a spec by name. Admission uses this to compare blocks without knowing the
+/// Returns the blocks of a spec by name. Admission uses this to check blocks without knowing the
 /// kinds.
 pub fn blocks(spec: &TalosOperationSpec) -> serde_json::Map<String, serde_json::Value> {
     let Ok(serde_json::Value::Object(mut fields)) = serde_json::to_value(spec) else {

@@ -128,7 +128,7 @@ pub(super) fn entries(
             PATCH if is_waiting && unready_clusters.contains(&item.cluster) => continue,
             PATCH if state.level == Level::Working => applied_patch_entry(item, name, pending),
             OPERATION if is_waiting && awaits_blocked_join(inventory, pending, name, now) => {
-                let text = format!("{}: waits for a blocked join", item.subject_in_words());
+                let text = format!("{}: waits for a blocked join", item.subject);
                 Entry::new(text, state.level, Pace::Idle, &item.cluster)
             }
             OPERATION if is_waiting => running_operation_entry(item, name, pending),
@@ -156,7 +156,7 @@ pub(super) fn pace(state: &Assessment) -> Pace {
 
 fn plain_entry(item: &Item, pace: Pace) -> Entry {
     let state = &item.assessment;
-    let text = format!("{}: {}", item.subject_in_words(), state.in_words());
+    let text = format!("{}: {}", item.subject, state.in_words());
     Entry::new(text, state.level, pace, &item.cluster)
 }
 

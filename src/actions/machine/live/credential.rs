@@ -160,7 +160,7 @@ async fn create_request(
     let request = object::create(client, &request, false).await?;
     ensure!(
         request.spec.is_inspection(),
-        "the CRD of TalosAccessRequest is from an earlier release; ask an administrator to apply the CRDs of this one"
+        "the CRD of TalosAccessRequest is outdated; ask an administrator to apply the CRDs of this release"
     );
     slot.save_request(&request.name_any(), &key);
     Ok((request, key))

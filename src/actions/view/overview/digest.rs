@@ -9,8 +9,8 @@ use crate::actions::machine::reclaim;
 use crate::actions::operation;
 use ichor_core::overview::operation::{impasse, outside_pause};
 use ichor_core::overview::{
-    Activities, Agenda, Assessment, ClusterDigest, Digest, Item, Level, MachineDigest,
-    RECLAIM_SUBJECT, SCHEDULED, operation_steps, revert,
+    Activities, Agenda, Assessment, ClusterDigest, Digest, Item, Level, MachineDigest, SCHEDULED,
+    operation_steps, revert,
 };
 use ichor_core::{InPart, OperationExt as _, cluster::access};
 use ichor_crds::conditions::backup::AWAITING_ETCD;
@@ -120,7 +120,7 @@ impl Assessed for MachineReclaim {
             .cluster_ref
             .as_ref()
             .map_or("", |cluster| &cluster.name);
-        let subject = format!("{RECLAIM_SUBJECT} of {}", self.spec.address);
+        let subject = format!("Reclaim of {}", self.spec.address);
         let mut item = overview_item(self, cluster, subject, assess_reclaim(self));
         match reclaim::next(self) {
             reclaim::Next::Wait | reclaim::Next::Ask => {

@@ -118,7 +118,7 @@ func TestValues(t *testing.T) {
 		{"certManager.enabled=true,certManager.issuerRef.name=own,certManager.issuerRef.kind=ClusterIssuer",
 			"  issuerRef:\n    kind: ClusterIssuer\n    name: own", "kind: Issuer"},
 		{"clientCA.configMap=ca", "- --client-ca-file=/etc/ichor/client-ca/ca.crt", ""},
-		{"backups=null", "mountPath: /tmp", "fsGroup"}, // as after helm upgrade --reuse-values
+		{"backups.claims=null", "mountPath: /tmp", "fsGroup"},
 		{"networkPolicy.enabled=false", "", "--backup-egress-ports"},
 		{"networkPolicy.egressPorts={443,9000}", "- --backup-egress-ports=443,9000\n", ""},
 		{"podDisruptionBudget.enabled=false", "", "kind: PodDisruptionBudget"},
@@ -168,7 +168,7 @@ func TestValues(t *testing.T) {
 		"enable=true", "enabled=maybe", "image.tag=v9@sha256:1", "image.tag=@sha256:" + strings.Repeat("0", 64),
 		"certManager.issuer=x", "certManager.issuerRef.kind=Issuer", "networkPolicy.egressPorts={0}",
 		"networkPolicy.apiServers={10.5.0.2}", "networkPolicy.apiServers={10.5.0.256/32}", "networkPolicy.apiServers={10.5.0.2/33}", "networkPolicy.apiServers={fd00::/129}",
-		"networkPolicy.apiServers={api.example.com}", "image.repository=r/ichor:v9", "image.repository=ichor@sha256:1", "log.filter=null", "replicas=null",
+		"networkPolicy.apiServers={api.example.com}", "image.repository=r/ichor:v9", "image.repository=ichor@sha256:1", "log.filter=null", "replicas=null", "ports.admin=null",
 		"backups.claims={a,a}", "backups.claims={../a}", "backups.claims={A}", "backups.claim={a}",
 		"ports.webhook=443", "podDnsPolicy=Host", "serviceAccount.name=a", "replicaCount=1", "extraObjects={1}",
 		"monitoring.alerts=true", "log.format=xml", "extraEnv[0].value=a", "extraEnv[0].name=POD_NAME", "extraEnv[0].name=A,extraEnv[0].value=1",

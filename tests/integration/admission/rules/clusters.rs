@@ -108,17 +108,17 @@ pub fn operations() -> Vec<Row> {
             "the machine and the parameters of an operation are immutable, but it can be paused",
             Attempt::Patch("reboot-1", pause()),
             Attempt::Patch("reboot-1", spec(json!({"node": {"name": "worker-1"}}))),
-            "spec.node: Forbidden: cannot be set, cleared or changed after creation; create another TalosOperation",
+            "node cannot be set, cleared or changed after creation; create another TalosOperation",
         )
-        .first("node cannot be set, cleared or changed after creation; create another TalosOperation"),
+        .only_in_crd(),
         row(
             kind,
             "a restore cannot be paused after it has started",
             Attempt::Patch("reboot-1", pause()),
             Attempt::Patch("restore-1", pause()),
-            "spec.paused: Forbidden: an etcd restore cannot be paused after it has started; it pauses by itself when a step fails",
+            "spec.paused: Invalid value: an etcd restore cannot be paused after it has started",
         )
-        .first("spec.paused: Invalid value: an etcd restore cannot be paused after it has started"),
+        .only_in_crd(),
     ]
 }
 
@@ -260,17 +260,17 @@ pub fn clusters() -> Vec<Row> {
                 "zero",
                 spec(json!({"secretsBundleRef": {"name": "lab-bundle"}})),
             ),
-            "spec.secretsBundleRef: Forbidden: the secrets bundle of a cluster cannot change; create another cluster",
+            "spec.secretsBundleRef: Invalid value: the secrets bundle of a cluster cannot change; create another cluster",
         )
-        .first("spec.secretsBundleRef: Invalid value: the secrets bundle of a cluster cannot change; create another cluster"),
+        .only_in_crd(),
         row(
             kind,
             "spec.bootstrap is immutable",
             Attempt::Patch("zero", spec(json!({"bootstrap": false}))),
             Attempt::Patch("zero", spec(json!({"bootstrap": true}))),
-            "spec.bootstrap: Forbidden: bootstrap cannot change after creation; create another cluster",
+            "bootstrap cannot change after creation; create another cluster",
         )
-        .first("bootstrap cannot change after creation; create another cluster"),
+        .only_in_crd(),
         row(
             kind,
             "spec.talosVersion must support spec.kubernetesVersion",

@@ -38,16 +38,24 @@ pub struct Row {
     pub accepted: Attempt,
     /// A request that is refused.
     pub refused: Attempt,
-    /// The message of the webhook.
+    /// The message of the webhook, or of the CRD if only that has the rule.
     pub message: &'static str,
     /// The message of the CRD or the policy, which comes first where these are installed.
     pub first: Option<&'static str>,
+    /// Whether the webhook leaves the rule to the CRD.
+    pub is_only_in_crd: bool,
 }
 
 impl Row {
     /// Sets the message of the CRD or the policy that contains the same rule.
     pub fn first(mut self, words: &'static str) -> Self {
         self.first = Some(words);
+        self
+    }
+
+    /// Marks the rule and its message as those of the CRD.
+    pub fn only_in_crd(mut self) -> Self {
+        self.is_only_in_crd = true;
         self
     }
 }
@@ -66,6 +74,7 @@ pub fn row(
         refused,
         message,
         first: None,
+        is_only_in_crd: false,
     }
 }
 
@@ -99,24 +108,23 @@ pub async fn attempt(
     }
 }
 
-/// Tries all rules and returns the failures. `check` checks the output of a refused request.
+/// Tries the rules and returns the failures. `check` checks the output of a refused request.
 pub async fn try_all(
     admin: &Kubectl,
+    rows: Vec<Row>,
     check: fn(&Row, &CommandOutput) -> Result<()>,
 ) -> Result<Vec<String>> {
-    let tried = table::all()
-        .into_iter()
-        .map(async |row| -> Result<Vec<String>> {
-            let output = attempt(admin, row.kind, &row.accepted, &[]).await?;
-            let good = accepted(&output);
-            let output = attempt(admin, row.kind, &row.refused, &[]).await?;
-            let wrong = [good, check(&row, &output)]
-                .into_iter()
-                .filter_map(Result::err);
-            Ok(wrong
-                .map(|error| format!("{}, {}: {error}", row.kind, row.rule))
-                .collect())
-        });
+    let tried = rows.into_iter().map(async |row| -> Result<Vec<String>> {
+        let output = attempt(admin, row.kind, &row.accepted, &[]).await?;
+        let good = accepted(&output);
+        let output = attempt(admin, row.kind, &row.refused, &[]).await?;
+        let wrong = [good, check(&row, &output)]
+            .into_iter()
+            .filter_map(Result::err);
+        Ok(wrong
+            .map(|error| format!("{}, {}: {error}", row.kind, row.rule))
+            .collect())
+    });
     // These are dry runs, so they do not affect each other.
     let wrong: Vec<Vec<String>> = stream::iter(tried).buffered(4).try_collect().await?;
     Ok(wrong.concat())

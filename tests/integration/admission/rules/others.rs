@@ -144,9 +144,9 @@ fn requests() -> Vec<Row> {
             "a request with spec.inspect, which needs no approval, can get only the Talos role os:reader, for at most an hour",
             create(json!({"inspect": true, "duration": "10m"})),
             create(json!({"inspect": true, "duration": "1h", "role": "os:operator"})),
-            "spec.inspect: Forbidden: requires the role os:reader, and a duration of 10m to 60m or 1h; for more, leave it out and ask for an approval",
+            "requires the role os:reader, and a duration of 10m to 60m or 1h",
         )
-        .first("requires the role os:reader, and a duration of 10m to 60m or 1h"),
+        .only_in_crd(),
         row(
             kind,
             "the requester cannot approve the request",
@@ -159,17 +159,17 @@ fn requests() -> Vec<Row> {
             "a new request must be Pending",
             as_is(),
             create(json!({"approval": "Approved"})),
-            "spec.approval: Forbidden: must be Pending on create; another person approves or denies the request",
+            "spec.approval: Invalid value: must be Pending on create; another person approves or denies the request",
         )
-        .first("spec.approval: Invalid value: must be Pending on create; another person approves or denies the request"),
+        .only_in_crd(),
         row(
             kind,
             "all fields except spec.approval are immutable",
             bobs(Attempt::Patch("asked", approve())),
             Attempt::Patch("asked", spec(json!({"role": "os:admin"}))),
-            "spec.role: Forbidden: only approval can change after creation; create another TalosAccessRequest",
+            "only approval can change after creation; create another TalosAccessRequest",
         )
-        .first("only approval can change after creation; create another TalosAccessRequest"),
+        .only_in_crd(),
         row(
             kind,
             "spec.reason may not contain line breaks or invisible characters, because the approver reads it",
@@ -182,9 +182,9 @@ fn requests() -> Vec<Row> {
             "spec.duration, the lifetime of the requested certificate, must be from 10 minutes to 168 hours",
             as_is(),
             create(json!({"duration": "200h"})),
-            "spec.duration: Invalid value: \"200h\": must be a duration from 10m to 168h in days, hours, minutes and seconds, such as 8h",
+            "spec.duration: Invalid value: must be a duration from 10m to 168h in days, hours, minutes and seconds, such as 8h",
         )
-        .first("spec.duration: Invalid value: must be a duration from 10m to 168h in days, hours, minutes and seconds, such as 8h"),
+        .only_in_crd(),
         row(
             kind,
             "the certificate signing request must be valid",

@@ -24,12 +24,7 @@ impl AdmissionKind for TalosAccessRequest {
     const FIELDS: &'static [FieldRule<Self>] = &[
         shape::cluster_name,
         shape::reason,
-        shape::duration,
         shape::csr,
-        shape::inspection,
-        decision::only_approval_changes,
-        decision::begins_pending,
-        decision::is_final,
         decision::no_self_approval,
     ];
     const WARNINGS: &'static [WarningRule<Self>] = warnings![shape::admin, cluster_missing];

@@ -1,10 +1,8 @@
-//! Validates the fields of a request on create. They are immutable afterwards.
+//! Validates the fields of a request on create. The CRD's rules keep them immutable, and limit `duration` and `inspect`.
 
 use crate::review::field::FieldError;
 use crate::review::object_names::validate_reference;
 use crate::rules::common::readable_text;
-use ichor_core::cluster::access::INSPECTION;
-use ichor_core::common::time::parse_duration;
 use ichor_crds::text::is_hidden;
 use ichor_crds::{TalosAccessRequest, TalosRole};
 use x509_parser::asn1_rs::Any;
@@ -17,8 +15,6 @@ use x509_parser::x509::SubjectPublicKeyInfo;
 
 type Facts = crate::request::Facts<TalosAccessRequest>;
 
-const SHORTEST: u64 = 600;
-const LONGEST: u64 = 168 * 3600;
 /// Size limits of RSA keys in bits.
 const RSA_LEAST: usize = 2048;
 const RSA_MOST: usize = 8192;
@@ -40,29 +36,6 @@ pub(super) fn reason(facts: &Facts) -> Vec<FieldError> {
         return vec![FieldError::required("spec.reason", why)];
     }
     readable_text("spec.reason", text).into_iter().collect()
-}
-
-pub(super) fn duration(facts: &Facts) -> Vec<FieldError> {
-    let Some(text) = facts.created().map(|spec| &spec.duration) else {
-        return Vec::new();
-    };
-    if parse_duration(text).is_ok_and(|it| (SHORTEST..=LONGEST).contains(&it.as_secs())) {
-        return Vec::new();
-    }
-    let why = "must be a duration from 10m to 168h in days, hours, minutes and seconds, such as 8h";
-    vec![FieldError::invalid("spec.duration", text, why)]
-}
-
-pub(super) fn inspection(facts: &Facts) -> Vec<FieldError> {
-    let Some(spec) = facts.created().filter(|spec| spec.is_inspection()) else {
-        return Vec::new();
-    };
-    let is_short = parse_duration(&spec.duration).is_ok_and(|it| it <= INSPECTION.unsigned_abs());
-    if spec.role == TalosRole::Reader && is_short {
-        return Vec::new();
-    }
-    let why = "requires the role os:reader, and a duration of 10m to 60m or 1h; for more, leave it out and ask for an approval";
-    vec![FieldError::forbidden("spec.inspect", why)]
 }
 
 /// Requires one certificate signing request, signed with its own key. Errors do not repeat its text, which may contain

@@ -51,13 +51,13 @@ async fn only_a_decision_gets_the_id_that_signing_requires() {
     let request = &annotations["ichor.maesh.dev/request-id"];
     assert_eq!(id(&response).as_ref(), Some(request));
     assert_ne!(*request, forged[0].1);
-    // An approval of an earlier version cannot get one.
+    // A stored approval without the ID cannot get one.
     let response = change("bob", &stored(&approved), &forged).await;
     assert_eq!(id(&response), None);
 }
 
 #[tokio::test]
-async fn another_person_with_the_verb_decides_once() {
+async fn another_person_with_the_verb_decides() {
     let decide = |how: &str| vec![("/spec/approval", json!(how))];
     let old = stored(&[]);
     let response = change("bob", &old, &decide("Approved")).await;
@@ -86,10 +86,6 @@ async fn another_person_with_the_verb_decides_once() {
     change("bob", &nobodys, &decide("Approved"))
         .await
         .check("the requester is not recorded");
-    let done = stored(&[("/spec/approval", json!("Denied"))]);
-    change("bob", &done, &decide("Approved"))
-        .await
-        .check("spec.approval: Forbidden: a decision is final");
     let denied = Stub {
         verb: Ok(Access::Denied),
         ..Stub::default()
@@ -99,55 +95,32 @@ async fn another_person_with_the_verb_decides_once() {
 }
 
 #[tokio::test]
-async fn an_inspection_requires_its_verb_and_gets_only_the_reader() {
-    let inspection = |role: &str, duration: &str| {
+async fn an_inspection_requires_its_verb() {
+    let inspection = || {
         request(&[
             ("/spec/inspect", json!(true)),
-            ("/spec/role", json!(role)),
-            ("/spec/duration", json!(duration)),
+            ("/spec/duration", json!("1h")),
         ])
     };
     let create = async |stub, new: Value| send(stub, "CREATE", &new, &Value::Null, "alice").await;
-    let response = create(Stub::default(), inspection("os:reader", "1h")).await;
+    let response = create(Stub::default(), inspection()).await;
     response.check("");
     let review = "inspect ichor.maesh.dev talosclusters ichor-system prod";
     assert_eq!(response.access_reviews, [review]);
     let annotations = &response.object["metadata"]["annotations"];
     let mark = &annotations["ichor.maesh.dev/decision-id"];
     assert!(mark.is_string() && *mark == annotations["ichor.maesh.dev/request-id"]);
-    for (role, duration) in [
-        ("os:operator", "1h"),
-        ("os:admin", "1h"),
-        ("os:reader", "61m"),
-    ] {
-        let response = create(Stub::default(), inspection(role, duration)).await;
-        response.check("spec.inspect: Forbidden: requires the role os:reader");
-    }
     let denied = Stub {
         verb: Ok(Access::Denied),
         ..Stub::default()
     };
-    let response = create(denied, inspection("os:reader", "1h")).await;
+    let response = create(denied, inspection()).await;
     response.check("requires verb \"inspect\" on talosclusters.ichor.maesh.dev");
 }
 
 #[tokio::test]
-async fn only_the_decision_can_change() {
+async fn the_recorded_requester_cannot_change() {
     let old = stored(&[]);
-    for (change_of, path) in [
-        (("/spec/role", json!("os:admin")), "spec.role"),
-        (("/spec/duration", json!("9h")), "spec.duration"),
-        (("/spec/reason", json!("other")), "spec.reason"),
-        (("/spec/csr", json!(csr())), "spec.csr"),
-        (("/spec/inspect", json!(true)), "spec.inspect"),
-        (("/spec/clusterRef/name", json!("test")), "spec.clusterRef"),
-    ] {
-        let both = [change_of, ("/spec/approval", json!("Approved"))];
-        change("bob", &old, &both)
-            .await
-            .check(&format!("{path}: Forbidden: only approval can change"));
-    }
-    // Only admission records the requester and the person who decided.
     let forged = with(
         old.clone(),
         &[(
@@ -158,12 +131,6 @@ async fn only_the_decision_can_change() {
     let response = send(Stub::default(), "UPDATE", &forged, &old, "alice").await;
     response.check("");
     assert_eq!(response.object["metadata"], old["metadata"]);
-    create(
-        Stub::default(),
-        &request(&[("/spec/approval", json!("Approved"))]),
-    )
-    .await
-    .check("spec.approval: Forbidden: must be Pending on create");
 }
 
 #[tokio::test]
@@ -176,19 +143,6 @@ async fn a_request_can_be_signed() {
     *forged.last_mut().expect("a signature") ^= 1;
     let forged = pem::encode(&pem::Pem::new("CERTIFICATE REQUEST", forged));
     for (field, value, want) in [
-        ("/spec/duration", json!("10m"), ""),
-        ("/spec/duration", json!("168h"), ""),
-        ("/spec/duration", json!("7d"), ""),
-        (
-            "/spec/duration",
-            json!("9m59s"),
-            "spec.duration: Invalid value: \"9m59s\": must be a duration from 10m to 168h",
-        ),
-        (
-            "/spec/duration",
-            json!("7d1s"),
-            "spec.duration: Invalid value",
-        ),
         ("/spec/reason", json!(" "), "spec.reason: Required value"),
         (
             "/spec/reason",

@@ -81,8 +81,6 @@ impl AdmissionKind for TalosCluster {
         rollouts::health_checks,
         cilium::fields,
         power::ups,
-        shape::immutable_bundle,
-        shape::immutable_bootstrap,
         applied_annotations::of_cluster,
     ];
     const RULES: &'static [Rule<Self>] = &[

@@ -23,10 +23,9 @@ pub(super) fn windows(facts: &Facts) -> Vec<FieldError> {
     errors
 }
 
-/// Whether a schedule may skip the strict check of [`schedule_error`]. Earlier releases accepted
-/// the name of a day or a month in any field of a schedule. A cluster that already has such a
-/// schedule, or is restored from a backup, must still be admitted, so its schedule only has to
-/// parse.
+/// Whether a schedule may skip the strict check of [`schedule_error`]. A stored schedule may have
+/// the name of a day or a month in any field. A cluster that already has such a schedule, or is
+/// restored from a backup, must still be admitted, so its schedule only has to parse.
 fn is_tolerated_schedule(facts: &Facts, schedule: &str) -> bool {
     let is_stored = facts
         .old()

@@ -150,22 +150,6 @@ pub(super) fn machines_support_contract(snapshot: &Snapshot) -> Vec<FieldError> 
     vec![FieldError::invalid("spec.versionContract", text, why)]
 }
 
-pub(super) fn immutable_bundle(facts: &Facts) -> Vec<FieldError> {
-    let change = facts.change_of_spec();
-    let changed = change.filter(|(new, old)| new.secrets_bundle_ref != old.secrets_bundle_ref);
-    let why = "the secrets bundle of a cluster cannot change; create another cluster";
-    let error = changed.map(|_| FieldError::forbidden("spec.secretsBundleRef", why));
-    error.into_iter().collect()
-}
-
-pub(super) fn immutable_bootstrap(facts: &Facts) -> Vec<FieldError> {
-    let change = facts.change_of_spec();
-    let changed = change.filter(|(new, old)| new.bootstrap != old.bootstrap);
-    let why = "bootstrap cannot change after creation; create another cluster";
-    let error = changed.map(|_| FieldError::forbidden("spec.bootstrap", why));
-    error.into_iter().collect()
-}
-
 /// Checks the machines themselves. The rule of the CRD knows only those that have joined a cluster that Ichor creates.
 pub(super) fn immutable_networks(snapshot: &Snapshot) -> Vec<FieldError> {
     let change = snapshot.facts.change_of_spec();

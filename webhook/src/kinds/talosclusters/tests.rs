@@ -245,22 +245,11 @@ async fn versions_are_supported_and_compatible() {
 }
 
 #[tokio::test]
-async fn immutable_fields_stay_and_probed_addresses_can_be_dialled() {
+async fn probed_addresses_can_be_dialled() {
     let old = stored(&lab(&[]));
     let network = ("/spec/network", json!({"podCIDRs": ["10.1.0.0/16"]}));
     let probe = |address: &str| ("/spec/discovery", json!({"addresses": [address]}));
     for (old, change, want) in [
-        (
-            &old,
-            ("/spec/secretsBundleRef/name", json!("other")),
-            "spec.secretsBundleRef: Forbidden: the secrets bundle of a cluster cannot change",
-        ),
-        (
-            &old,
-            ("/spec/bootstrap", json!(true)),
-            "spec.bootstrap: Forbidden: bootstrap cannot change after creation",
-        ),
-        (&old, ("/spec/bootstrap", json!(false)), ""),
         (&old, network.clone(), ""),
         (&old, probe("10.5.0.7"), ""),
         (

@@ -2,7 +2,6 @@
 
 mod candidates;
 mod consent;
-mod immutable;
 mod node;
 mod reference;
 mod repeat;
@@ -64,8 +63,6 @@ impl AdmissionKind for TalosOperation {
         consent::confirmation,
         consent::claim_names,
         consent::accepted_settings,
-        immutable::only_paused_changes,
-        immutable::started_restore_cannot_pause,
         applied_annotations::of_wipe,
     ];
     const RULES: &'static [Rule<Self>] = &[

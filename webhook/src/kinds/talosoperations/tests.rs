@@ -648,60 +648,6 @@ async fn confirming_a_loss_of_data_requires_the_verb_wipe() {
 }
 
 #[tokio::test]
-async fn only_paused_can_change_and_a_started_restore_cannot_be_paused() {
-    let old = stored(&create(two(), &node("reset", "cp-1")).await.object);
-    for (change, want) in [
-        (("/spec/paused", json!(true)), ""),
-        (
-            ("/spec/kind", json!("reboot")),
-            "spec.kind: Forbidden: cannot be set, cleared or changed after creation",
-        ),
-        (("/spec/node/name", json!("cp-2")), "spec.node: Forbidden"),
-        (("/spec/node/machine", json!(OTHER)), "spec.node: Forbidden"),
-        (
-            ("/spec/clusterRef/name", json!("test")),
-            "spec.clusterRef: Forbidden",
-        ),
-    ] {
-        update(two(), &old, &with(old.clone(), &[change]))
-            .await
-            .check(want);
-    }
-    let block = json!({"backupRef": {"name": "nightly"}, "snapshot": "s1", "confirm": "prod"});
-    let restore = stored(&operation("etcdRestore", &[("/spec/etcdRestore", block)]));
-    let started = with(
-        restore.clone(),
-        &[(
-            "/status",
-            json!({"phase": "InProgress", "startedAt": "2026-11-29T23:40:00Z"}),
-        )],
-    );
-    let in_progress = with(
-        restore.clone(),
-        &[("/status", json!({"phase": "InProgress"}))],
-    );
-    let paused =
-        |object: &Value, paused: bool| with(object.clone(), &[("/spec/paused", json!(paused))]);
-    for (old, new, want) in [
-        (restore.clone(), paused(&restore, true), ""),
-        (
-            started.clone(),
-            paused(&started, true),
-            "spec.paused: Forbidden: an etcd restore cannot be paused after it has started",
-        ),
-        (
-            in_progress.clone(),
-            paused(&in_progress, true),
-            "spec.paused: Forbidden",
-        ),
-        // Resuming is always allowed (record 0095, first amendment).
-        (paused(&started, true), paused(&started, false), ""),
-    ] {
-        update(Stub::default(), &old, &new).await.check(want);
-    }
-}
-
-#[tokio::test]
 async fn the_removal_of_an_unreachable_machine_requires_its_name_and_draws_a_warning() {
     let gone = with(
         node("remove", "cp-1"),

@@ -76,7 +76,7 @@ async fn a_new_object_with_annotations_of_admission_is_marked() {
             true,
         ),
         (
-            "an earlier version of Ichor",
+            "no time of the request",
             with(
                 alice(NOW),
                 &[("/ichor.maesh.dev~1requested-at", Value::Null)],
@@ -257,7 +257,7 @@ async fn the_applied_file_of_a_cluster_or_a_wipe_may_not_request_a_retry() {
             update(stub(), &ignored, &applied).await.check(refusal);
             update(stub(), &applied, &applied).await.check("");
         }
-        // The file that an earlier release has admitted still has the annotation.
+        // The applied file of a stored object may have the annotation.
         let mut stored = plain.clone();
         let file = json!({"metadata": {"annotations": {RETRY: "true"}}}).to_string();
         stored["metadata"]["annotations"][LAST_APPLIED] = json!(file);

@@ -348,6 +348,8 @@ fn next_boot(machine: &Machine) -> Result<NextBoot, String> {
         current: Some(String::new()),
         rendered: None,
         effect: Effect::Immediate,
+        is_live_since_1_14: false,
+        note: None,
     };
     let is_corrected = machine.saved.are_usable() && !machine.runs.are_usable();
     Ok(NextBoot {

@@ -59,6 +59,8 @@ fn a_valid_commit_is_admitted_or_gets_a_way_that_works() {
         ("wrapped-base64", single, wrapped, 1, &["+ machine.sysctls.vm.a"]),
         ("talhelper-escape", single, |files| _ = files.patch("a", "cluster: {apiServer: {admissionControl: {$$patch: delete}}}"), 2, &["talhelper's spelling"]),
         ("a retry in the file", single, |files| files.0[0]["metadata"]["annotations"] = json!({"ichor.maesh.dev/retry": "true"}), 2, &["may not be set in an applied file"]),
+        ("another bundle", single, |files| files.spec("prod")["secretsBundleRef"]["name"] = json!("other"), 2, &["the secrets bundle of a cluster cannot change"]),
+        ("no bootstrap", single, |files| files.spec("prod")["bootstrap"] = json!(false), 2, &["bootstrap cannot change"]),
         ("talconfig", single, |files| _ = files.patch("a", "{clusterName: prod, nodes: [{hostname: cp}]}"), 2, &["is not a patch", "ichor adopt"]),
     ]);
 }
