@@ -423,6 +423,22 @@ pub struct TalosClusterStatus {
     /// Database of the etcd member that is closest to its quota, with the alarms of all members. The sizes are rounded to 1/64 of the quota.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub etcd: Option<crate::EtcdDatabase>,
+    /// Members of etcd without an approved machine or a ready Node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dead_etcd_members: Option<Box<crate::DeadMembers>>,
+    /// Set from a restore's wipe of etcd until etcd runs again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub etcd_wipe: Option<crate::EtcdWipe>,
+    /// Nodes that are short of disk space.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 32), inner(length(max = 253)))]
+    pub disk_pressure_nodes: Vec<String>,
+    /// Keeps the settings of machines if all patches and TalosStorages are deleted at once.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub prune_guard: Option<crate::PruneGuard>,
+    /// Whether the UPS reports a runtime of 0 on mains, which Ichor then ignores.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ups_lacks_runtime: bool,
     /// Time when defragmentPolicy automatic last started an operation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_automatic_defragment: Option<Time>,
@@ -433,6 +449,9 @@ pub struct TalosClusterStatus {
     /// Progress of Ichor's takeover of an existing Cilium installation (spec.cni.handover).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cni_handover: Option<CniHandoverStatus>,
+    /// If false, spec.cni.handover automatic starts nothing until you set it again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cni_handover_allowed: Option<bool>,
     /// Conditions. "Ready" is true while Ichor can manage the cluster, and "Healthy" while all approved machines are healthy.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]

@@ -1,8 +1,10 @@
-//! The status of an etcd database, and the policy for its defragmentation.
+//! The status of etcd, and the policy for its defragmentation.
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use std::net::IpAddr;
 
 /// The database of a member of etcd.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
@@ -47,6 +49,56 @@ impl EtcdAlarm {
             Self::NoSpace => "NOSPACE",
         }
     }
+}
+
+/// The dead members of a cluster. The message of the condition `DeadEtcdMembers` is this value as JSON.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct DeadMembers {
+    /// Dead members, sorted by ID.
+    #[schemars(length(max = 16))]
+    pub members: Vec<DeadMember>,
+    /// Number of all voting members.
+    #[schemars(with = "i32", range(min = 0))]
+    pub voters: usize,
+    /// Address of a control plane whose etcd works.
+    #[schemars(with = "String", length(max = 64))]
+    pub listed_by: IpAddr,
+}
+
+/// A dead member of etcd.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct DeadMember {
+    /// Host name.
+    // It comes from a machine, so it is never part of a command.
+    #[schemars(length(max = 253))]
+    pub name: String,
+    /// ID, as talosctl prints it.
+    #[schemars(length(max = 32))]
+    pub id: String,
+    /// Peer address.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<String>", length(max = 64))]
+    pub address: Option<IpAddr>,
+    /// Approved machine that has this address now.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 253))]
+    pub address_taken_by: Option<String>,
+    /// Whether the member is a learner.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub learner: bool,
+}
+
+/// A wipe of etcd by a restore.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct EtcdWipe {
+    /// Time of the wipe.
+    pub wiped_at: Time,
+    /// Whether the restore was deleted. If so, restore again.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub restore_deleted: bool,
 }
 
 /// Who starts a defragmentation of etcd.

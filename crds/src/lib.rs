@@ -29,6 +29,7 @@ mod operation;
 mod operation_kind;
 mod patch;
 mod power;
+mod pruning;
 mod reclaim;
 mod rollout;
 mod rotation;
@@ -60,7 +61,7 @@ pub use cni::{
     CiliumSettings, CniHandover, CniHandoverPhase, CniHandoverStatus, CniProvider, CniSettings,
 };
 pub use earlier::{Inherited, InheritedEffects};
-pub use etcd::{DefragmentPolicy, EtcdAlarm, EtcdDatabase};
+pub use etcd::{DeadMember, DeadMembers, DefragmentPolicy, EtcdAlarm, EtcdDatabase, EtcdWipe};
 pub use hardware::{BootImage, Hardware, HardwareDisk, HardwareLink};
 pub use identity::{IdentityMatch, MachineIdentity};
 pub use machine::{
@@ -83,6 +84,7 @@ pub use operation::{
 pub use operation_kind::OperationKind;
 pub use patch::{PatchSecretRef, TalosConfigPatch, TalosConfigPatchSpec, TalosConfigPatchStatus};
 pub use power::{PowerCut, UpsAddress, UpsAddressError};
+pub use pruning::{PruneGuard, PruneScope};
 pub use reclaim::{
     EtcdMemberView, MachineReclaim, MachineReclaimSpec, MachineReclaimStatus, NodeView,
     ReclaimInspection, ReclaimPhase, ReclaimProgress, ResetRecord, ResetTries, VolumeView,

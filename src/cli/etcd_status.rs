@@ -10,7 +10,7 @@ use crate::actions::machine::live::Keyring;
 use crate::actions::text::{WIDTH, lay_out};
 use crate::runtime::names;
 use ichor_core::cluster::database::format_bytes;
-use ichor_core::cluster::dead_members::DeadMembers;
+use ichor_core::cluster::dead_members;
 use ichor_core::cluster::etcd::hex;
 use ichor_crds::{EtcdAlarm, EtcdDatabase};
 use ichor_talos::{EtcdMember, EtcdStatus};
@@ -42,13 +42,16 @@ pub async fn run(args: &EtcdStatusArgs) -> anyhow::Result<Outcome> {
     let report = Box::pin(read_etcd(&client, &cluster, &Keyring::in_home(), &dialer())).await?;
     let mut lines = report_lines(&report);
     let dead = if report.listed.is_empty() {
-        DeadMembers::of(&cluster)
+        dead_members::of(&cluster).cloned()
     } else {
-        DeadMembers::among(&cluster, report.listed.iter().map(|member| hex(member.id)))
+        dead_members::among(&cluster, report.listed.iter().map(|member| hex(member.id)))
     };
     if let Some(dead) = dead {
         lines.push(String::new());
-        lines.extend(lay_out(&dead.paragraphs(&cluster).join("\n"), WIDTH));
+        lines.extend(lay_out(
+            &dead_members::paragraphs(&dead, &cluster).join("\n"),
+            WIDTH,
+        ));
     }
     output::write(&(lines.join("\n") + "\n"))?;
     Ok(Outcome::Done)

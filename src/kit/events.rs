@@ -4,6 +4,7 @@ use ichor_core::Notice;
 use ichor_crds::text::bounded_bytes;
 use k8s_openapi::api::core::v1::ObjectReference;
 use kube::api::ObjectMeta;
+use kube::core::Status;
 use kube::runtime::events::{Event, EventType, Recorder, Reporter};
 use kube::{Client, Resource};
 use std::collections::VecDeque;
@@ -146,30 +147,19 @@ impl EventQueue {
         self.warn::<K>(metadata, "Undecodable", note);
     }
 
-    /// Adds an Event if a reconcile has failed because a status does not fit its CRD. No condition can say that.
+    /// Adds an Event if the cause of an error is that a status does not fit its CRD. No condition can say that.
     pub(super) fn refused_status<K: Resource<DynamicType = ()>>(
         &self,
         metadata: &ObjectMeta,
         error: &anyhow::Error,
     ) {
         let refusal = error.chain().find_map(|cause| match cause.downcast_ref() {
-            Some(kube::Error::Api(status)) if status.is_invalid() => status.details.as_ref(),
+            Some(kube::Error::Api(status)) => describe_refusal(status),
             _ => None,
         });
-        let Some(refusal) = refusal else {
-            return;
-        };
-        // The message of a cause may repeat the value.
-        if let Some(cause) = refusal
-            .causes
-            .iter()
-            .find(|cause| cause.field.starts_with("status"))
-        {
+        if let Some(refusal) = refusal {
             let note = format!(
-                "the API server has refused {} of {} {}, so its status is old, and Ichor cannot continue. Apply the CRDs of Ichor {}",
-                cause.field,
-                refusal.kind,
-                refusal.name,
+                "{refusal}, and Ichor cannot continue. Apply the CRDs of Ichor {}",
                 env!("CARGO_PKG_VERSION")
             );
             self.warn::<K>(metadata, "StatusRefused", note);
@@ -197,6 +187,34 @@ impl EventQueue {
         };
         self.0.try_send((regarding, notice)).ok();
     }
+}
+
+/// Says which field the API server has refused; `None` if the response has another cause.
+fn describe_refusal(response: &Status) -> Option<String> {
+    // Strict validation gives no details. Its message begins with the kind.
+    if let Some((_, fields)) = response
+        .message
+        .split_once("strict decoding error: unknown field \"")
+    {
+        let (kind, _) = response.message.split_once(' ')?;
+        let (field, _) = fields.split_once('"')?;
+        return Some(format!(
+            "the CRD of {kind} lacks {field}, so the API server refuses the status"
+        ));
+    }
+    if !response.is_invalid() {
+        return None;
+    }
+    let details = response.details.as_ref()?;
+    // The message of a cause may repeat the value.
+    let cause = details
+        .causes
+        .iter()
+        .find(|cause| cause.field.starts_with("status"))?;
+    Some(format!(
+        "the API server has refused {} of {} {}, so its status is old",
+        cause.field, details.kind, details.name
+    ))
 }
 
 #[cfg(test)]

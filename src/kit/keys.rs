@@ -4,16 +4,23 @@ use ichor_core::InPart;
 use ichor_core::machines::{addresses, change::gate::concerns_others};
 use ichor_crds::{
     LocalReference, MachineIdentity, MachineReclaim, MachineRole, NodeAddress, Selectable,
-    SystemUuid, TalosAccessRequest, TalosCluster, TalosConfigPatch, TalosMachine, TalosOperation,
-    TalosStorage, node_name,
+    StatusFormat, SystemUuid, TalosAccessRequest, TalosCluster, TalosConfigPatch, TalosMachine,
+    TalosOperation, TalosStorage, node_name,
 };
 use k8s_openapi::NamespaceResourceScope;
 use kube::{CustomResourceExt, Resource};
+use serde::Serialize;
 use std::fmt::Debug;
 
 /// A kind of object that a store can hold.
 pub trait Kind:
-    InPart + Resource<Scope = NamespaceResourceScope> + CustomResourceExt + Selectable + Debug + Sync
+    InPart
+    + Resource<Scope = NamespaceResourceScope>
+    + CustomResourceExt
+    + Selectable
+    + Serialize
+    + Debug
+    + Sync
 {
     /// The kind in lower case, for logs and metrics.
     const NAME: &'static str;
@@ -28,6 +35,11 @@ pub trait Kind:
     /// Returns the object without the fields that no rule of admission reads; `None` if it has none of them.
     fn reduced(&self) -> Option<Self> {
         None
+    }
+
+    /// Whether the status was migrated when it was read, and has yet to be written [migrate-on-read].
+    fn is_migrated(&self) -> bool {
+        false
     }
 }
 
@@ -62,6 +74,10 @@ impl Key {
 
 impl Kind for TalosCluster {
     const NAME: &'static str = "taloscluster";
+
+    fn is_migrated(&self) -> bool {
+        self.status.as_ref().map(|status| status.format) == Some(StatusFormat::Migrated)
+    }
 }
 
 impl Kind for TalosAccessRequest {
@@ -74,6 +90,10 @@ impl Kind for ichor_crds::TalosEtcdBackup {
 
 impl Kind for TalosOperation {
     const NAME: &'static str = "talosoperation";
+
+    fn is_migrated(&self) -> bool {
+        self.status.as_ref().map(|status| status.format) == Some(StatusFormat::Migrated)
+    }
 }
 
 impl Kind for TalosConfigPatch {
@@ -88,6 +108,10 @@ impl Kind for TalosMachine {
     const NAME: &'static str = "talosmachine";
     // There may be thousands of machines, and no rule reads who created them.
     const KEEPS_REQUESTER: bool = false;
+
+    fn is_migrated(&self) -> bool {
+        self.status.as_ref().map(|status| status.format) == Some(StatusFormat::Migrated)
+    }
 
     fn keys(&self) -> Vec<Key> {
         let spec = &self.spec;

@@ -2,6 +2,7 @@
 
 use super::Reconciler;
 use super::events::{EventQueue, Events};
+use super::migrated;
 use super::store::{Change, Store};
 use super::stores::{Stores, Watched};
 use super::undecodable;
@@ -93,14 +94,19 @@ impl<'a> Manager<'a> {
     }
 
     /// Returns the store of a kind, which all callers share. The reconciler that is added next starts when a new list of this kind is
-    /// complete. If no reconciler was added yet, this applies to all of them.
+    /// complete, and its migrated statuses are written. If no reconciler was added yet, this applies to all of them.
     pub fn store<K: Watched>(&mut self) -> Store<K> {
         let store = K::store(&self.stores);
+        let api = self.api::<K>();
         let list = self.lists.entry(TypeId::of::<K>()).or_insert_with(|| {
             let (events, metrics) = (self.event_queue.clone(), self.metrics.clone());
-            store.subscribe(undecodable::report(events, metrics));
+            store.subscribe(undecodable::report(events.clone(), metrics));
             let store = store.clone();
-            async move { store.refresh().await }.boxed().shared()
+            let list = async move {
+                store.refresh().await;
+                migrated::write_all(&store, &api, &events).await;
+            };
+            list.boxed().shared()
         });
         self.awaited.push(list.clone());
         store.clone()

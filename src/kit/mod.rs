@@ -11,6 +11,7 @@ mod index;
 pub mod keys;
 pub mod live;
 mod manager;
+mod migrated;
 mod overwritten;
 mod reflector;
 mod signs;

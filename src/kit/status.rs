@@ -1,6 +1,7 @@
 //! Writes a status only if it changed, and only over the version of the object from which it was made [steady-state-writes-nothing].
 
 use super::events::Events;
+use super::keys::Kind;
 use super::overwritten::Overwritten;
 use super::{Next, is_conflict};
 use crate::runtime::clock;
@@ -9,11 +10,10 @@ use ichor_core::common::status::{same, set_progress};
 use ichor_crds::is_copied;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::api::PostParams;
+use kube::core::Request;
 use kube::core::object::HasStatus;
-use kube::{Api, Resource, ResourceExt};
+use kube::{Api, ResourceExt};
 use serde::Serialize;
-use serde::de::DeserializeOwned;
-use std::fmt::Debug;
 use std::sync::LazyLock;
 use std::time::Duration;
 
@@ -26,14 +26,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 static OVERWRITTEN: LazyLock<Overwritten> = LazyLock::new(Overwritten::default);
 
 /// A kind whose status reconcilers write.
-pub trait Reported:
-    Resource<DynamicType = ()>
-    + HasStatus<Status: Serialize>
-    + Clone
-    + Debug
-    + Serialize
-    + DeserializeOwned
-{
+pub trait Reported: Kind + HasStatus<Status: Serialize> {
     /// Returns the conditions in a status.
     fn conditions(status: &mut Self::Status) -> &mut Vec<Condition>;
 
@@ -86,7 +79,7 @@ impl<K> Called<K> {
 /// `live`, so only one process can send the call. After that, no failure is an error: the record either remains or is removed.
 ///
 /// `prove` returns the order if the stored object has its record. `answered` gets the latest object, the recorded one and the answer.
-pub async fn at_most_once<K: Reported + Sync, O, A: Default + Sync, F: Future<Output = A>>(
+pub async fn at_most_once<K: Reported, O, A: Default + Sync, F: Future<Output = A>>(
     api: &Api<K>,
     live: &K,
     status: K::Status,
@@ -141,17 +134,14 @@ async fn replace<K: Reported>(
     set_progress(K::conditions(&mut status), needs_person, clock::now());
     let is_same = object.status().is_some_and(|old| same(old, &status));
     // A late store has the status from before the last write. A return to that status must end in a conflict, so that it is tried again.
-    if is_same && !OVERWRITTEN.contains(object) {
+    if is_same && !object.is_migrated() && !OVERWRITTEN.contains(object) {
         return Ok(object.clone());
     }
     let mut changed = object.clone();
     *changed.status_mut() = Some(status);
-    let name = object.name_any();
     // A write without an answer may have been stored, too.
     let note = OVERWRITTEN.note(object);
-    let written = api
-        .replace_status(&name, &PostParams::default(), &changed)
-        .await?;
+    let written = store_strictly(api, &changed).await?;
     if written.resource_version() == object.resource_version() {
         OVERWRITTEN.forget(note);
     } else {
@@ -159,6 +149,22 @@ async fn replace<K: Reported>(
         OVERWRITTEN.note(object);
     }
     Ok(written)
+}
+
+/// Replaces the stored status with that of `object`, even if they are equal. Every status is written through this function.
+///
+/// The API server refuses a field that its CRD lacks. By default it would drop the field, and a record would be lost unnoticed.
+pub async fn store_strictly<K: Kind>(api: &Api<K>, object: &K) -> Result<K, kube::Error> {
+    let body = serde_json::to_vec(object).map_err(kube::Error::SerdeError)?;
+    let mut request = Request::new(api.resource_url())
+        .replace_subresource("status", &object.name_any(), &PostParams::default(), body)
+        .map_err(kube::Error::BuildRequest)?;
+    // `PostParams` has no option for this parameter.
+    let strict = format!("{}?fieldValidation=Strict", request.uri().path());
+    *request.uri_mut() =
+        http::Uri::try_from(strict).map_err(|error| kube::Error::HttpError(error.into()))?;
+    request.extensions_mut().insert("replace_status");
+    api.clone().into_client().request(request).await
 }
 
 /// Writes an Event for each transition between two versions of an object.
@@ -173,17 +179,36 @@ pub async fn publish<K: Reported>(events: &Events, old: &K, new: &K) {
 mod tests {
     use super::*;
     use http::{Request, Response};
-    use ichor_crds::{TalosConfigPatch, TalosConfigPatchStatus};
+    use ichor_crds::{TalosConfigPatch, TalosConfigPatchStatus, TalosMachine};
     use kube::Client;
     use kube::client::Body;
     use serde_json::json;
 
     /// Answers with this code, and with the object in the version that it was sent.
-    fn answering(code: u16) -> Api<TalosConfigPatch> {
+    fn answering<K: Kind>(code: u16) -> Api<K> {
         let service = tower::service_fn(move |request: Request<Body>| async move {
+            assert_eq!(request.uri().query(), Some("fieldValidation=Strict"));
             Response::builder().status(code).body(request.into_body())
         });
         Api::default_namespaced(Client::new(service, "ichor-system"))
+    }
+
+    #[tokio::test]
+    async fn an_equal_status_is_sent_if_it_was_migrated() {
+        for (uid, status, is_sent) in [
+            ("unmarked", json!({}), true),
+            ("current", json!({"format": 1}), false),
+        ] {
+            let stored = json!({
+                "metadata": {"name": "a", "uid": uid, "resourceVersion": "1"},
+                "spec": {"identity": {"uuid": "a"}},
+                "status": status,
+            });
+            let stored: TalosMachine = serde_json::from_value(stored).expect("a machine");
+            let status = stored.status.clone().expect("a status");
+            let written = put(&answering(504), &stored, status).await;
+            assert_eq!(written.is_err(), is_sent, "{uid}");
+        }
     }
 
     #[tokio::test]

@@ -13,7 +13,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-/// The annotation with a version of Ichor, and the holder that has written it. An older release would leave it in place.
+/// The annotation with a version of Ichor, and the holder that has written it. It stays in place if the next holder writes none.
 const VERSION: &str = "ichor.maesh.dev/version";
 
 /// Returns the version of the holder of a Lease, if it has noted one.

@@ -83,8 +83,8 @@ pub struct Owner {
 }
 
 impl Owner {
-    /// Checks that the cluster can decrypt the snapshot of this record. A record from before
-    /// release 0.6.0 has only the hash of the first key.
+    /// Checks that the cluster can decrypt the snapshot of this record. A record without
+    /// `encryption` has only the hash of the first key.
     fn check_keys(&self, record: &Record) -> Result<(), Defect> {
         let first_key = record.snapshot.encryption_key_hash.as_ref();
         let has_first_key = first_key.is_some_and(|hash| self.key_hashes.contains(hash));

@@ -20,8 +20,8 @@ pub struct Record {
     /// The fields that also appear in the status of the backup.
     #[serde(flatten)]
     pub snapshot: Snapshot,
-    /// The encryption keys of the snapshot. Releases before 0.6.0 neither write nor read this
-    /// field.
+    /// The encryption keys of the snapshot. Without them, only the hash of the first key is
+    /// known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub encryption: Option<RecordedKeys>,
 }

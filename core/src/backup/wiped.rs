@@ -1,6 +1,6 @@
 //! Reports that a restore has wiped etcd, and has not started etcd again.
 //!
-//! The TalosCluster has its own condition `EtcdWiped` for this, because the TalosOperation of the
+//! The TalosCluster has its own field `status.etcdWipe` for this, because the TalosOperation of the
 //! restore can be deleted [restore-outlives-deletion].
 
 pub use crate::cluster::deleted_restore;
@@ -13,10 +13,10 @@ use crate::operations::{Class, Kind, is_over};
 use crate::talos::membership::{is_ready, is_running};
 use ichor_crds::conditions::{ETCD_WIPED, READY, cluster as reason};
 use ichor_crds::{
-    MachineOperationPhase, TalosCluster, TalosClusterStatus, TalosMachine, TalosOperation,
-    condition,
+    EtcdWipe, MachineOperationPhase, TalosCluster, TalosClusterStatus, TalosMachine,
+    TalosOperation, condition,
 };
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
 use std::time::Duration;
@@ -63,8 +63,8 @@ impl EtcdState {
     }
 }
 
-/// Sets or removes the condition `EtcdWiped`. `operations` and `control_planes` are those of the
-/// cluster.
+/// Sets or removes `status.etcdWipe`, and derives the condition `EtcdWiped`. `operations` and
+/// `control_planes` are those of the cluster.
 pub fn report(
     status: &mut TalosClusterStatus,
     cluster: &TalosCluster,
@@ -72,7 +72,7 @@ pub fn report(
     control_planes: &[&TalosMachine],
     now: Timestamp,
 ) {
-    let wiped_at = wiped_condition(status).map(|wiped| wiped.last_transition_time.0);
+    let wiped_at = status.etcd_wipe.as_ref().map(|wipe| wipe.wiped_at.0);
     let wiping = operations
         .iter()
         .find(|operation| EtcdState::after(operation) == EtcdState::Wiped && !is_over(operation));
@@ -100,12 +100,17 @@ pub fn report(
             ),
         ),
         (None, _) => {
+            status.etcd_wipe = None;
             status
                 .conditions
                 .retain(|condition| condition.type_ != ETCD_WIPED);
             return;
         }
     };
+    status.etcd_wipe = Some(EtcdWipe {
+        wiped_at: Time(wiped_at.unwrap_or(now)),
+        restore_deleted: wiping.is_none(),
+    });
     condition(
         &mut status.conditions,
         ETCD_WIPED,
@@ -115,13 +120,6 @@ pub fn report(
         cluster.metadata.generation,
         now,
     );
-}
-
-fn wiped_condition(status: &TalosClusterStatus) -> Option<&Condition> {
-    status
-        .conditions
-        .iter()
-        .find(|condition| condition.type_ == ETCD_WIPED)
 }
 
 /// Whether an operation has started etcd from a snapshot. A restore that was completed before the
@@ -188,7 +186,7 @@ mod tests {
         let wiping = restore(json!({"stage": "wipe again"}));
         let mut wiped = TalosClusterStatus::default();
         report(&mut wiped, &cluster, &[], &[], at(100));
-        assert_eq!(wiped_condition(&wiped), None);
+        assert_eq!(wiped.etcd_wipe, None);
         report(&mut wiped, &cluster, &[&wiping], &[], at(100));
 
         let completed = |second| Some(restore(json!({"stage": "network", "phase": "Completed", "completedAt": at(second)})));
@@ -214,7 +212,9 @@ mod tests {
             let mut status = wiped.clone();
             let operations = Vec::from_iter(&operation);
             report(&mut status, &cluster, &operations, &[&control_plane], at(now));
-            assert_eq!(wiped_condition(&status).map(|condition| condition.reason.as_str()), want, "{what}");
+            assert_eq!(status.conditions.first().map(|condition| condition.reason.as_str()), want, "{what}");
+            let wipe = want.map(|why| EtcdWipe { wiped_at: Time(at(100)), restore_deleted: why == reason::RESTORE_DELETED });
+            assert_eq!(status.etcd_wipe, wipe, "{what}");
         }
     }
 }

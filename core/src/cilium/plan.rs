@@ -1,10 +1,8 @@
 //! Decides whether Helm may apply Cilium's chart to a cluster, and with which values.
 
 use super::{Agents, ControlPlane, Owner, PodNetwork, handover, settings, values_hash};
-use crate::HasConditions as _;
 use crate::common::text::host_of;
 use crate::common::version::Minor;
-use ichor_crds::conditions::{CILIUM, cluster::HANDOVER_UNCONFIRMED};
 use ichor_crds::{CiliumSettings, CniHandover, TalosCluster};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -223,13 +221,13 @@ fn refusal(request: Request<'_>, pod_network: &PodNetwork, owner: Owner) -> Opti
     }
 }
 
-/// Whether the spec asks for an automatic handover, and the `Cilium` condition shows that the
-/// controller has accepted that setting as a current request.
+/// Whether the spec asks for an automatic handover, and the controller has accepted that setting as
+/// a current request.
 fn is_handover_requested(cluster: &TalosCluster) -> bool {
     let is_confirmed = cluster
-        .conditions()
-        .iter()
-        .any(|condition| condition.type_ == CILIUM && condition.reason != HANDOVER_UNCONFIRMED);
+        .status
+        .as_ref()
+        .is_some_and(|status| status.cni_handover_allowed == Some(true));
     handover(cluster) == CniHandover::Automatic && is_confirmed
 }
 

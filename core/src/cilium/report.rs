@@ -48,7 +48,8 @@ pub fn is_polled(cluster: &TalosCluster, status: &TalosClusterStatus) -> bool {
     })
 }
 
-/// Updates the `Cilium` condition, `status.ciliumVersion` and `status.cniHandover`.
+/// Updates the `Cilium` condition, `status.ciliumVersion`, `status.cniHandover` and
+/// `status.cniHandoverAllowed`.
 ///
 /// Returns the operation to create if an installation or a handover should start. The operation's
 /// name is derived from the cluster, so two processes cannot create two different operations.
@@ -68,26 +69,23 @@ pub fn report(
             .conditions
             .retain(|condition| condition.type_ != CILIUM);
         status.cilium_version = None;
+        status.cni_handover_allowed = None;
         return None;
     };
-    let previous_reason = status
-        .conditions
-        .iter()
-        .find(|condition| condition.type_ == CILIUM)
-        .map(|condition| condition.reason.as_str());
-    // `handover: automatic` may have been set long ago, when it had no effect. Such a setting must
-    // not start a handover until the user has set it again.
-    let is_unconfirmed = previous_reason.map_or(!facts.is_handover_setting_recent, |previous| {
-        previous == reason::HANDOVER_UNCONFIRMED
-    });
+    // Nobody may expect a handover any more from a `handover: automatic` of unknown age. Such a
+    // setting must not start a handover until the user has set it again.
+    let was_allowed = status.cni_handover_allowed;
+    let is_unconfirmed = handover(cluster) == CniHandover::Automatic
+        && !was_allowed.unwrap_or(facts.is_handover_setting_recent);
+    status.cni_handover_allowed = Some(!is_unconfirmed);
     let mut operation_to_create = None;
     let summary = match facts.network_reading {
-        _ if is_unconfirmed && handover(cluster) == CniHandover::Automatic => {
+        _ if is_unconfirmed => {
             let text = "spec.cni.handover was set before this controller started, perhaps when it had no effect. Set it to manual, and then to automatic";
             Summary::new(reason::HANDOVER_UNCONFIRMED, text)
         }
         // Keep the previous condition until the cluster has been read.
-        None if previous_reason.is_some() && !is_unconfirmed => return None,
+        None if was_allowed == Some(true) => return None,
         None => Summary::pending("the cluster has not been read yet"),
         Some(Err(why)) => Summary::pending(format!("Ichor will try again: {why}")),
         Some(Ok((pod_network, control_plane))) => {

@@ -11,8 +11,7 @@ fn cluster(handover: &str) -> TalosCluster {
         json!({"provider": "cilium", "handover": handover, "cilium": {"version": "v1.18.2"}}),
     )
     .ok();
-    let condition = json!({"type": "Cilium", "status": "False", "reason": "CiliumPending", "message": "", "lastTransitionTime": at(0)});
-    cluster.status = from_value(json!({"conditions": [condition]})).ok();
+    cluster.status = from_value(json!({"cniHandoverAllowed": true})).ok();
     cluster
 }
 

@@ -3,29 +3,28 @@
 //! Talos does not know the Node condition `DiskPressure`, so Ichor reads it from Kubernetes. The
 //! result is stored in the TalosCluster, because one list of Nodes covers all machines.
 
-use crate::HasConditions as _;
 use ichor_crds::conditions::DISK_PRESSURE;
 use ichor_crds::{TalosCluster, TalosClusterStatus, condition};
 use k8s_openapi::jiff::Timestamp;
 
-/// Maximum number of Nodes in the condition.
+/// Maximum number of Nodes in the status.
 const NODES_MAX: usize = 32;
 
-/// Lists these Nodes in the cluster's condition `DiskPressure`, or removes the condition if there
-/// are none.
+/// Stores these Nodes in the cluster's status, and derives the condition `DiskPressure`.
 pub fn report(
     status: &mut TalosClusterStatus,
     cluster: &TalosCluster,
     nodes: &[String],
     now: Timestamp,
 ) {
+    status.disk_pressure_nodes = nodes.iter().take(NODES_MAX).cloned().collect();
     if nodes.is_empty() {
         status
             .conditions
             .retain(|condition| condition.type_ != DISK_PRESSURE);
         return;
     }
-    let list = nodes.get(..NODES_MAX).unwrap_or(nodes).join(", ");
+    let list = status.disk_pressure_nodes.join(", ");
     condition(
         &mut status.conditions,
         DISK_PRESSURE,
@@ -35,15 +34,4 @@ pub fn report(
         cluster.metadata.generation,
         now,
     );
-}
-
-/// Returns the names of the Nodes in the cluster's condition `DiskPressure`.
-pub(crate) fn nodes(cluster: &TalosCluster) -> Vec<String> {
-    cluster
-        .conditions()
-        .iter()
-        .filter(|condition| condition.type_ == DISK_PRESSURE)
-        .flat_map(|condition| condition.message.split(", "))
-        .map(str::to_owned)
-        .collect()
 }

@@ -14,9 +14,11 @@ use k8s_openapi::jiff::Timestamp;
 /// Returns the condition that says that a restore was deleted after it had wiped etcd. etcd then
 /// stays empty until a person starts another restore.
 pub fn deleted_restore(status: &TalosClusterStatus) -> Option<&Condition> {
-    status.conditions.iter().find(|condition| {
-        condition.type_ == ETCD_WIPED && condition.reason == reason::RESTORE_DELETED
-    })
+    if status.etcd_wipe.as_ref()?.restore_deleted {
+        find_condition(status, ETCD_WIPED)
+    } else {
+        None
+    }
 }
 
 /// What is known about the secrets bundle of a cluster.

@@ -235,7 +235,7 @@ mod tests {
             assert_eq!(since(&after(results, "b", &noted)), want, "{results}");
         }
         assert!(after("R", "b", &noted).annotations().is_empty());
-        assert_eq!(since(&held_by(&noted, "an older release")), None);
+        assert_eq!(since(&held_by(&noted, "a leader without checks")), None);
     }
 
     #[test]

@@ -3,15 +3,6 @@
 //! No other decision reads one of Ichor's messages [prose-decides-nothing]. The texts here must
 //! match what is in stored statuses, so do not update them when a current message is reworded.
 
-/// Whether a `VersionsDiffer` message from release 0.2.0 says that the upgrade policy could not
-/// start an operation.
-pub(crate) fn is_refusal_of_policy(message: &str) -> bool {
-    message.contains("the upgrade policy cannot start its operation")
-        || message.contains(
-            "the upgrade policy waits, because Talos and Kubernetes would not be compatible",
-        )
-}
-
 /// Whether a `Complete` message from a release up to 0.6.0 says that an upgrade was withdrawn.
 pub(crate) fn is_withdrawal(message: &str) -> bool {
     message

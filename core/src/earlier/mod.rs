@@ -9,3 +9,4 @@ pub(crate) mod effects;
 pub(crate) mod render;
 #[cfg(test)]
 pub(crate) mod tests;
+pub(crate) mod upgrade_policy;

@@ -1,15 +1,17 @@
 //! Notices that all patches and TalosStorages of a cluster were deleted together, as happens when
 //! its folder is removed from Git or deleted with kubectl [pruning-changes-nothing].
 //!
-//! The condition `Pruned` is false once the cluster has had at least two such objects, and becomes
-//! true when they are gone. Its reason records which objects count (see [`Scope`]). If they return
-//! in a way that does not count, [`super::restored`] notices that.
+//! A cluster gets `status.pruneGuard` once it has had at least two such objects. The field says
+//! which objects count, and since when they are gone. If they return in a way that does not count,
+//! [`super::restored`] notices that.
 
-use crate::HasConditions as _;
 use crate::common::time::truncate_to_seconds;
 use ichor_crds::conditions::{CHANGE_FAILED, PRUNED, READY, cluster as reason};
-use ichor_crds::{Acceptance, TalosCluster, TalosClusterStatus, TalosConfigPatch, condition};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use ichor_crds::{
+    Acceptance, PruneGuard, PruneScope, TalosCluster, TalosClusterStatus, TalosConfigPatch,
+    condition,
+};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 
 /// The number of patches and TalosStorages of a cluster, by origin.
@@ -28,83 +30,61 @@ pub struct Count {
 }
 
 impl Count {
-    fn in_scope(self, scope: Scope) -> usize {
+    fn in_scope(self, scope: PruneScope) -> usize {
         match scope {
-            Scope::Git => self.from_git,
-            Scope::Applied => self.applied,
-            Scope::All => self.all,
+            PruneScope::Git => self.from_git,
+            PruneScope::Applied => self.applied,
+            PruneScope::All => self.all,
         }
     }
 }
 
-/// The patches and storages that count as the folder of a cluster.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Scope {
-    /// The objects that Flux or Argo CD owns.
-    Git,
-    /// The objects that come from an applied file. A patch from `ichor config patch` is not among
-    /// them.
-    Applied,
-    /// All objects, whatever their origin.
-    All,
+/// Returns the scope that the status of a cluster records.
+pub fn scope(cluster: &TalosCluster) -> PruneScope {
+    guard(cluster).map_or(PruneScope::All, |guard| guard.scope)
 }
 
-impl Scope {
-    /// Returns the scope that the status of a cluster records.
-    pub fn of(cluster: &TalosCluster) -> Self {
-        pruned_condition(cluster).map_or(Self::All, Self::of_condition)
-    }
-
-    /// Returns the message which says that the objects of this scope are gone.
-    pub fn loss(self) -> &'static str {
-        match self {
-            Self::Git => "all patches and TalosStorages that Flux or Argo CD owned are gone",
-            Self::Applied => {
-                "all patches and TalosStorages from applied files were deleted at once"
-            }
-            Self::All => "all patches and TalosStorages were deleted at once",
+/// Returns the message which says that the objects of a scope are gone.
+pub fn describe_loss(scope: PruneScope) -> &'static str {
+    match scope {
+        PruneScope::Git => "all patches and TalosStorages that Flux or Argo CD owned are gone",
+        PruneScope::Applied => {
+            "all patches and TalosStorages from applied files were deleted at once"
         }
+        PruneScope::All => "all patches and TalosStorages were deleted at once",
     }
+}
 
-    fn of_condition(pruned: &Condition) -> Self {
-        match pruned.reason.as_str() {
-            reason::OWNED_BY_GIT | reason::PRUNED => Self::Git,
-            reason::DECLARED_IN_FILES | reason::FILES_DELETED => Self::Applied,
-            _ => Self::All,
-        }
-    }
-
-    /// Returns the reason and the message of the condition `Pruned`.
-    fn describe(self, is_gone: bool) -> (&'static str, String) {
-        let remedy = match self {
-            // Name the way back that always works. Objects from `kubectl create` end the hold only
-            // once every machine has been compared with them.
-            Self::Applied => "the files are applied again",
-            Self::Git | Self::All => "the objects return",
-        };
-        let lost = || {
-            format!(
-                "{}. Machines keep their settings until {remedy}, or you accept the loss",
-                self.loss()
-            )
-        };
-        match (self, is_gone) {
-            (Self::Git, true) => (reason::PRUNED, lost()),
-            (Self::Applied, true) => (reason::FILES_DELETED, lost()),
-            (Self::All, true) => (reason::ALL_DELETED, lost()),
-            (Self::Git, false) => (
-                reason::OWNED_BY_GIT,
-                "Flux or Argo CD owns patches or TalosStorages".to_owned(),
-            ),
-            (Self::Applied, false) => (
-                reason::DECLARED_IN_FILES,
-                "the cluster has patches or TalosStorages from applied files".to_owned(),
-            ),
-            (Self::All, false) => (
-                reason::DECLARED,
-                "the cluster has patches or TalosStorages".to_owned(),
-            ),
-        }
+/// Returns the reason and the message of the condition `Pruned`.
+fn describe(scope: PruneScope, is_gone: bool) -> (&'static str, String) {
+    let remedy = match scope {
+        // Name the way back that always works. Objects from `kubectl create` end the hold only
+        // once every machine has been compared with them.
+        PruneScope::Applied => "the files are applied again",
+        PruneScope::Git | PruneScope::All => "the objects return",
+    };
+    let lost = || {
+        format!(
+            "{}. Machines keep their settings until {remedy}, or you accept the loss",
+            describe_loss(scope)
+        )
+    };
+    match (scope, is_gone) {
+        (PruneScope::Git, true) => (reason::PRUNED, lost()),
+        (PruneScope::Applied, true) => (reason::FILES_DELETED, lost()),
+        (PruneScope::All, true) => (reason::ALL_DELETED, lost()),
+        (PruneScope::Git, false) => (
+            reason::OWNED_BY_GIT,
+            "Flux or Argo CD owns patches or TalosStorages".to_owned(),
+        ),
+        (PruneScope::Applied, false) => (
+            reason::DECLARED_IN_FILES,
+            "the cluster has patches or TalosStorages from applied files".to_owned(),
+        ),
+        (PruneScope::All, false) => (
+            reason::DECLARED,
+            "the cluster has patches or TalosStorages".to_owned(),
+        ),
     }
 }
 
@@ -130,18 +110,19 @@ pub enum Folder {
 }
 
 impl Folder {
-    /// Compares the condition `Pruned` of a cluster with the current `count` of its objects.
+    /// Compares the guard of a cluster with the current `count` of its objects.
     pub fn of(cluster: &TalosCluster, count: Count) -> Self {
-        let Some(pruned) = pruned_condition(cluster) else {
+        let Some(guard) = guard(cluster) else {
             return Self::Intact;
         };
-        if count.in_scope(Scope::of(cluster)) > 0 {
+        if count.in_scope(guard.scope) > 0 {
             return Self::Intact;
         }
-        let acceptance = acceptance(pruned.last_transition_time.0);
-        if pruned.status != "True" {
-            Self::Unreported
-        } else if cluster.spec.accept.contains(&acceptance) {
+        let Some(pruned_at) = &guard.pruned_at else {
+            return Self::Unreported;
+        };
+        let acceptance = acceptance(pruned_at.0);
+        if cluster.spec.accept.contains(&acceptance) {
             Self::Intact
         } else {
             Self::Pruned(acceptance)
@@ -151,8 +132,7 @@ impl Folder {
 
 /// Returns when the controller noticed the loss that the status of a cluster reports.
 pub fn lost_at(cluster: &TalosCluster) -> Option<Timestamp> {
-    let pruned = pruned_condition(cluster)?;
-    (pruned.status == "True").then_some(pruned.last_transition_time.0)
+    Some(guard(cluster)?.pruned_at.as_ref()?.0)
 }
 
 /// Returns the acceptance of a loss. It contains the time, so that it does not cover a later loss.
@@ -172,10 +152,10 @@ pub fn is_new_and_failed(patch: &TalosConfigPatch) -> bool {
             .any(|condition| condition.type_ == READY && condition.reason == CHANGE_FAILED)
 }
 
-/// Sets or removes the condition `Pruned`.
+/// Sets or removes `status.pruneGuard`, and derives the condition `Pruned`.
 ///
-/// The objects of a folder are deleted one by one, so the condition stays while a single object is
-/// left. Without Flux or Argo CD, the condition stays only until the edits stop: a person who
+/// The objects of a folder are deleted one by one, so the guard stays while a single object is
+/// left. Without Flux or Argo CD, the guard stays only until the edits stop: a person who
 /// deletes the last patch some time later means to delete just that patch.
 pub fn report(
     status: &mut TalosClusterStatus,
@@ -199,17 +179,23 @@ pub fn report_folder(
 ) {
     let is_gone = *folder != Folder::Intact;
     let scope = if is_gone {
-        Some(Scope::of(cluster))
+        Some(scope(cluster))
     } else {
         scope_to_watch(cluster, count, edits)
     };
     let Some(scope) = scope else {
+        status.prune_guard = None;
         status
             .conditions
             .retain(|condition| condition.type_ != PRUNED);
         return;
     };
-    let (reason, text) = scope.describe(is_gone);
+    // The time of a loss never changes, because `spec.accept` may have it.
+    let recorded = status.prune_guard.take().and_then(|guard| guard.pruned_at);
+    let now = truncate_to_seconds(now);
+    let pruned_at = is_gone.then(|| recorded.unwrap_or(Time(now)));
+    status.prune_guard = Some(PruneGuard { scope, pruned_at });
+    let (reason, text) = describe(scope, is_gone);
     condition(
         &mut status.conditions,
         PRUNED,
@@ -217,13 +203,13 @@ pub fn report_folder(
         reason,
         &text,
         cluster.metadata.generation,
-        truncate_to_seconds(now),
+        now,
     );
 }
 
 /// Returns the scope whose loss would count as pruning; `None` if the cluster has too few objects.
-fn scope_to_watch(cluster: &TalosCluster, count: Count, edits: Edits) -> Option<Scope> {
-    let recorded = pruned_condition(cluster).map(Scope::of_condition);
+fn scope_to_watch(cluster: &TalosCluster, count: Count, edits: Edits) -> Option<PruneScope> {
+    let recorded = guard(cluster).map(|guard| guard.scope);
     let are_edits_ongoing = edits == Edits::Ongoing;
 
     // A scope is watched from two objects on. If all of them are new patches that have failed,
@@ -234,34 +220,31 @@ fn scope_to_watch(cluster: &TalosCluster, count: Count, edits: Edits) -> Option<
 
     // A single object may be the rest of a folder that is being deleted, so a watched scope stays
     // watched. Outside Git, that lasts only until the edits stop.
-    let is_last_from_git = count.from_git == 1 && recorded == Some(Scope::Git);
+    let is_last_from_git = count.from_git == 1 && recorded == Some(PruneScope::Git);
     let is_last_applied =
-        count.applied == 1 && are_edits_ongoing && recorded == Some(Scope::Applied);
+        count.applied == 1 && are_edits_ongoing && recorded == Some(PruneScope::Applied);
     let is_last_of_all = count.all == 1 && are_edits_ongoing && recorded.is_some();
 
     if has_git_folder || is_last_from_git {
-        Some(Scope::Git)
+        Some(PruneScope::Git)
     } else if has_applied_folder || is_last_applied {
-        Some(Scope::Applied)
+        Some(PruneScope::Applied)
     } else if has_any_folder || is_last_of_all {
-        Some(Scope::All)
+        Some(PruneScope::All)
     } else {
         None
     }
 }
 
-/// Whether the condition `Pruned` is kept only because edits are ongoing. The cluster must then be
+/// Whether the guard is kept only because edits are ongoing. The cluster must then be
 /// reconciled again when they stop.
 pub fn expires_when_edits_stop(status: &TalosClusterStatus, count: Count) -> bool {
     status
-        .conditions
-        .iter()
-        .find(|condition| condition.type_ == PRUNED)
-        .map(Scope::of_condition)
-        .is_some_and(|scope| scope != Scope::Git && count.in_scope(scope) == 1)
+        .prune_guard
+        .as_ref()
+        .is_some_and(|guard| guard.scope != PruneScope::Git && count.in_scope(guard.scope) == 1)
 }
 
-/// Returns the stored condition `Pruned`.
-fn pruned_condition(cluster: &TalosCluster) -> Option<&Condition> {
-    cluster.condition(PRUNED)
+fn guard(cluster: &TalosCluster) -> Option<&PruneGuard> {
+    cluster.status.as_ref()?.prune_guard.as_ref()
 }

@@ -5,7 +5,7 @@ use super::*;
 use crate::common::applied::LAST_APPLIED;
 use crate::overview::operation::State;
 use crate::overview::{revert, sentences};
-use ichor_crds::TalosCluster;
+use ichor_crds::{PruneScope, TalosCluster};
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
@@ -185,7 +185,7 @@ fn patches_of_commands_do_not_hide_the_loss_of_the_applied_ones() {
             pruned::report(&mut status, &cluster, count, edits, Timestamp::UNIX_EPOCH);
             let ends = pruned::expires_when_edits_stop(&status, count);
             cluster.status = Some(status);
-            let is_last = applied == 1 && pruned::Scope::of(&cluster) == pruned::Scope::Applied;
+            let is_last = applied == 1 && pruned::scope(&cluster) == PruneScope::Applied;
             assert!(ends || !is_last, "{what}");
         }
         let folder = Folder::of(&cluster, count);
@@ -195,9 +195,9 @@ fn patches_of_commands_do_not_hide_the_loss_of_the_applied_ones() {
 
 #[test]
 fn a_loss_ends_with_a_new_object_once_no_machine_would_lose_a_setting() {
-    let record = json!({"type": "Pruned", "status": "True", "reason": "FilesDeleted", "message": "", "lastTransitionTime": "2026-01-01T12:00:00Z"});
+    let guard = json!({"scope": "Applied", "prunedAt": "2026-01-01T12:00:00Z"});
     let mut cluster = cluster();
-    cluster.status = serde_json::from_value(json!({"conditions": [record]})).expect("a status");
+    cluster.status = serde_json::from_value(json!({"pruneGuard": guard})).expect("a status");
     let revision = |created: &str, generation: i64| {
         let metadata = json!({"uid": created, "generation": generation, "creationTimestamp": format!("2026-01-01T{created}Z")});
         Revision::of([&serde_json::from_value(metadata).expect("metadata")])
@@ -224,22 +224,31 @@ fn a_loss_ends_with_a_new_object_once_no_machine_would_lose_a_setting() {
 }
 
 #[test]
-fn the_record_of_an_earlier_release_adds_no_hold_and_loses_none() {
-    for (reason, status, all, is_held) in [
-        ("Declared", "False", 2, false),
-        ("Declared", "False", 0, true),
-        ("AllDeleted", "True", 0, true),
-        ("AllDeleted", "True", 1, false),
-    ] {
-        let record = json!({"type": "Pruned", "status": status, "reason": reason, "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"});
-        let mut cluster = cluster();
-        cluster.status = serde_json::from_value(json!({"conditions": [record]})).expect("a status");
-        let count = Count {
-            all,
+fn a_loss_and_its_time_can_be_read_from_the_condition_alone() {
+    let (noticed, later) = (
+        Timestamp::UNIX_EPOCH,
+        Timestamp::from_second(100).expect("a time"),
+    );
+    for (from_git, applied) in [(2, 2), (0, 2), (0, 0)] {
+        let before = Count {
+            from_git,
+            applied,
+            all: 2,
             ..Count::default()
         };
-        let folder = Folder::of(&cluster, count);
-        assert_eq!(folder != Folder::Intact, is_held, "{reason} {all}");
+        let gone = Count::default();
+        let mut cluster = cluster();
+        for (count, now) in [(before, later), (gone, noticed), (gone, later)] {
+            let mut status = cluster.status.clone().unwrap_or_default();
+            pruned::report(&mut status, &cluster, count, Edits::Stopped, now);
+            let mut stored = json!(cluster);
+            stored["status"] = json!({"conditions": status.conditions});
+            cluster = serde_json::from_value(stored).expect("a cluster");
+            let read = cluster.status.as_ref().expect("a status");
+            assert_eq!(read.prune_guard, status.prune_guard, "{before:?} {count:?}");
+        }
+        let held = Folder::Pruned(pruned::acceptance(noticed));
+        assert_eq!(Folder::of(&cluster, gone), held, "{before:?}");
     }
 }
 

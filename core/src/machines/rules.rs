@@ -2,7 +2,7 @@
 //! of control planes, configuration, connection, and then the machine's next step. The reasons are those of record 0060.
 
 use crate::MachineExt as _;
-use crate::cluster::dead_members::DeadMembers;
+use crate::cluster::dead_members;
 use crate::cluster::roles::{Suggestion, max_control_planes};
 use crate::common::version::{Minor, too_old};
 use crate::config::encryption::{COMPLETE_BUNDLE, lacking, reported};
@@ -460,8 +460,8 @@ fn with_dead_members(hold: Hold, facts: &Facts, cluster: &TalosCluster) -> Hold 
     }
     let reported_name = facts.running().and_then(|seen| seen.node_name.clone());
     let name = reported_name.or_else(|| node_of(&facts.machine));
-    let obstacle = DeadMembers::of(cluster)
-        .and_then(|dead| dead.obstacle_to(&facts.machine, name.as_deref(), cluster));
+    let obstacle = dead_members::of(cluster)
+        .and_then(|dead| dead_members::obstacle_to(dead, &facts.machine, name.as_deref(), cluster));
     match obstacle {
         Some(obstacle) => Hold {
             message: obstacle.text,

@@ -12,13 +12,12 @@ use super::reboot_policy::is_policy_reboot;
 use super::withdrawal::{CATCH_UP, has_corrected_image, is_automatic};
 use crate::cluster::skew::{self, Product, Running};
 use crate::common::automatic::automatic_operation;
-use crate::common::earlier;
 use crate::common::text::hash;
 use crate::common::version::{Minor, is_older};
 use crate::config::image::{Installer, Source, Upgrade};
+use crate::earlier::upgrade_policy::is_left_to_person;
 use crate::operations::is_over;
-use crate::{HasConditions as _, MachineExt as _, OperationExt as _};
-use ichor_crds::conditions::VERSIONS_DIFFER;
+use crate::{MachineExt as _, OperationExt as _};
 use ichor_crds::{
     ADOPTED, AutomaticUpgrade, KubernetesUpgrade, MachineOperationPhase, OperationKind,
     TalosCluster, TalosMachine, TalosOperation, TalosOperationSpec, TalosUpgrade,
@@ -306,14 +305,14 @@ fn forget_old_goals(
     });
 }
 
-/// Records the goals for which no operation is to be started: those that Ichor 0.2.0 has refused,
+/// Records the goals for which no operation is to be started: those that are left to a person,
 /// and those that all machines have reached.
 fn record_goals_without_operation(
     cluster: &TalosCluster,
     handled: &mut Vec<AutomaticUpgrade>,
     targets: &[Target<'_>],
 ) {
-    if was_refused_by_old_release(cluster) {
+    if is_left_to_person(cluster) {
         for record in targets.iter().flat_map(Target::records) {
             replace_record(handled, record);
         }
@@ -418,24 +417,11 @@ fn joined_at(machine: &TalosMachine) -> Option<&Time> {
     machine.status.as_ref()?.joined_at.as_ref()
 }
 
-/// Whether Ichor 0.2.0 has refused to upgrade to the current spec, because that release could not
-/// let a machine catch up.
-///
-/// Upgrading Ichor must not start an operation, so a person has to start this upgrade.
-fn was_refused_by_old_release(cluster: &TalosCluster) -> bool {
-    cluster.conditions().iter().any(|condition| {
-        condition.type_ == VERSIONS_DIFFER
-            && condition.observed_generation == cluster.metadata.generation
-            && earlier::is_refusal_of_policy(&condition.message)
-    })
-}
-
 /// Keeps the policy from upgrading a machine that is stuck at the stage `booting`, if its goal was
 /// recorded as reached.
 ///
-/// Ichor 0.5.0 and older did not read the image of a booting machine, and recorded its goal as
-/// reached. Now that the image is read, the machine would look as if it had joined late. Upgrading
-/// Ichor must not start an operation, so a person has to start this upgrade.
+/// The goal may have been recorded before the machine's image was read. With that image, the machine
+/// would look as if it had joined late. No spec has changed, so a person has to start this upgrade.
 fn exempt_stalled_boots(handled: &mut [AutomaticUpgrade], targets: &[Target<'_>]) {
     for target in targets {
         let reached = handled
@@ -572,7 +558,7 @@ pub(crate) fn has_talos(cluster: &TalosCluster, machine: &TalosMachine, version:
 }
 
 /// Returns the name of a machine's Talos goal. The name is stored in the status of the cluster, so
-/// it must be the same in every release.
+/// its form must never change.
 fn talos_goal(cluster: &TalosCluster, machine: &TalosMachine, version: &str) -> String {
     let image = match Source::of(&machine.spec, &cluster.spec) {
         Ok(None) => return format!("Talos {version}"),

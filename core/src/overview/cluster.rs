@@ -6,10 +6,10 @@ use super::warnings::{self, Warning};
 use super::{Assessment, Level, SCHEDULED};
 use crate::backup::wiped::deleted_restore;
 use crate::cluster::database::{is_nearly_full, percent_of_quota};
-use crate::cluster::dead_members::{Advice, DeadMembers};
+use crate::cluster::dead_members::{self, Advice};
 use crate::cluster::defragment::CORRUPT;
 use crate::cluster::roles::max_control_planes;
-use crate::cluster::{declares_versions, pressure, runs_ichor};
+use crate::cluster::{declares_versions, runs_ichor};
 use crate::common::text::listed;
 use crate::git::pruned::lost_at;
 use crate::git::tools::Tool;
@@ -204,15 +204,18 @@ impl ClusterDigest {
             differences.push(Assessment::new(Level::Waiting, ROTATION_UNFINISHED, text));
         }
         let upcoming = cluster.status.iter().flat_map(|status| &status.upcoming);
-        let dead = DeadMembers::of(cluster);
+        let dead = dead_members::of(cluster);
         Self {
-            dead_members: cluster.condition(DEAD_ETCD_MEMBERS).map(|stored| {
-                let text = dead
-                    .as_ref()
-                    .map_or_else(|| stored.message.clone(), DeadMembers::describe);
-                Assessment::new(Level::Waiting, DEAD_ETCD_MEMBERS, text)
+            dead_members: dead.map(|dead| {
+                Assessment::new(
+                    Level::Waiting,
+                    DEAD_ETCD_MEMBERS,
+                    dead_members::describe(dead),
+                )
             }),
-            dead_member_advice: dead.map(|dead| dead.advice(cluster)).unwrap_or_default(),
+            dead_member_advice: dead
+                .map(|dead| dead_members::advice(dead, cluster))
+                .unwrap_or_default(),
             own: assess_by_conditions(cluster).or_else(|| etcd_alarm(cluster)),
             is_managed: cluster.is_managed(),
             is_adopted: cluster.labels().contains_key(ADOPTED),
@@ -246,7 +249,11 @@ impl ClusterDigest {
                 .and_then(|status| status.cilium_version.clone()),
             endpoint_name: dns_name(&cluster.spec.endpoint),
             rotating,
-            full_nodes: pressure::nodes(cluster),
+            full_nodes: cluster
+                .status
+                .as_ref()
+                .map(|status| status.disk_pressure_nodes.clone())
+                .unwrap_or_default(),
             tool: Tool::of(&cluster.metadata),
         }
     }

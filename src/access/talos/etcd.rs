@@ -9,7 +9,7 @@ use crate::kit::Key;
 use crate::runtime::clock;
 use futures::StreamExt as _;
 use ichor_certs::Role;
-use ichor_core::cluster::dead_members::DeadMembers;
+use ichor_core::cluster::dead_members;
 use ichor_core::cluster::etcd::{Candidate, Etcd, Member, Replies, conclude, hex};
 use ichor_core::machines::is_locked_out;
 use ichor_core::machines::may_be_joining;
@@ -58,8 +58,8 @@ impl Machines {
                 .members
                 .iter()
                 .filter(|member| !member.healthy && !member.learner);
-            let dead = DeadMembers::among(&cluster.object, unhealthy.map(|member| &member.id))?;
-            Some(dead.paragraphs(&cluster.object).join(". "))
+            let dead = dead_members::among(&cluster.object, unhealthy.map(|member| &member.id))?;
+            Some(dead_members::paragraphs(&dead, &cluster.object).join(". "))
         });
         Ok(etcd)
     }

@@ -53,9 +53,10 @@ pub async fn settle(
                 );
                 (machine.name_any(), register(context, round, *machine).await)
             }
-            Decision::Update(machine) => {
-                (machine.name_any(), write_status(context, &machine).await)
-            }
+            Decision::Update(machine) => (
+                machine.name_any(),
+                status::store_strictly(&context.machines, &machine).await,
+            ),
         };
         match written {
             Ok(_) => return Ok(None),
@@ -77,7 +78,7 @@ pub async fn note_absence(context: &Context, address: IpAddr) -> anyhow::Result<
         let Some(missing) = missed(machine, address) else {
             continue;
         };
-        match write_status(context, &missing).await {
+        match status::store_strictly(&context.machines, &missing).await {
             Err(kube::Error::Api(status)) if status.is_not_found() => {}
             written => drop(written?),
         }
@@ -193,19 +194,9 @@ async fn create(
     created.metadata.managed_fields = None;
     created.status = seen;
     created.status = Some(first_status(&created, suggestion, clock::now()));
-    let written = write_status(context, &created).await?;
+    let written = status::store_strictly(&context.machines, &created).await?;
     if earlier < EVENTS_MAX {
         status::publish(&context.notices, &machine, &written).await;
     }
     Ok(written)
-}
-
-/// Writes the status of a TalosMachine over the version from which it was made.
-async fn write_status(
-    context: &Context,
-    machine: &TalosMachine,
-) -> Result<TalosMachine, kube::Error> {
-    let (name, parameters) = (machine.name_any(), PostParams::default());
-    let written = context.machines.replace_status(&name, &parameters, machine);
-    written.await
 }

@@ -7,7 +7,7 @@ use ichor_core::operations::{OperationFacts, Report, answered, with_removal_cond
 use ichor_core::talos::calls::Answer;
 use ichor_crds::{RETRY, TalosMachine, TalosMachineStatus, TalosOperation, TalosOperationStatus};
 use kube::ResourceExt;
-use kube::api::{Patch, PatchParams, PostParams};
+use kube::api::{Patch, PatchParams};
 use serde_json::json;
 
 /// Writes the status of a report. Returns when the operation is reconciled again.
@@ -112,12 +112,8 @@ pub async fn write_machine(
 ) -> Option<TalosMachine> {
     let mut changed = machine.clone();
     changed.status = Some(status);
-    let (name, how) = (machine.name_any(), PostParams::default());
-    let written = context
-        .services
-        .machine_objects
-        .replace_status(&name, &how, &changed)
-        .await;
+    let name = machine.name_any();
+    let written = status::store_strictly(&context.services.machine_objects, &changed).await;
     let failed = |error: &kube::Error| {
         tracing::debug!(%error, machine = name, "the progress of a removal could not be written");
     };

@@ -4,13 +4,13 @@
 
 use crate::access::Fresh;
 use crate::controller::services::Services;
+use crate::kit::status;
 use crate::runtime::clock;
 use crate::runtime::fence::Fence;
 use ichor_core::Recorded;
 use ichor_core::talos::calls::{Answer, InstallCall, NotCarriedOut, Order};
 use ichor_crds::InstallationRecord;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use kube::api::PostParams;
 
 /// Maximum number of attempts to write the status of a TalosMachine. A write may conflict, because
 /// the machine reconciler writes the same status.
@@ -60,8 +60,7 @@ pub async fn send(
 }
 
 /// Writes `status.installation` of a TalosMachine, or removes the field if `record` is `None`.
-/// Returns whether the API server has stored the change. The response is checked, because an older
-/// CRD would silently drop the field.
+/// Returns whether the API server has stored the change.
 async fn write_installation(
     services: &Services,
     name: &str,
@@ -72,14 +71,10 @@ async fn write_installation(
         let written = async {
             let mut machine = api.get(name).await?;
             machine.status.get_or_insert_default().installation = record.cloned().map(Box::new);
-            api.replace_status(name, &PostParams::default(), &machine)
-                .await
+            status::store_strictly(api, &machine).await
         };
         match written.await {
-            Ok(machine) => {
-                let stored = machine.status.and_then(|status| status.installation);
-                return stored.is_some() == record.is_some();
-            }
+            Ok(_) => return true,
             Err(error) => {
                 tracing::debug!(%error, machine = name, "an installation could not be recorded");
             }

@@ -347,7 +347,7 @@ async fn record_0060_a_running_cilium_is_handed_over_as_it_is() -> Result<()> {
     lab.set("automatic", "v1.19.1", "{}").await?;
     lab.reports("Flux or Argo CD manages it").await?;
 
-    // An earlier release has stored the cluster without the condition.
+    // No controller has seen when the handover was set.
     lab.controller.kill_with_lease(&lab.plane).await?;
     let flags = [
         "--subresource=status",
@@ -360,7 +360,7 @@ async fn record_0060_a_running_cilium_is_handed_over_as_it_is() -> Result<()> {
             .merge(
                 "taloscluster",
                 "handed",
-                &json!({"status": {"conditions": null}}),
+                &json!({"status": {"conditions": null, "cniHandoverAllowed": null}}),
                 &flags
             )
             .await?

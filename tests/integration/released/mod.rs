@@ -21,6 +21,7 @@ mod forms;
 mod longhorn;
 mod names;
 mod offline;
+mod outdated_crds;
 mod record;
 mod site;
 mod snapshots;

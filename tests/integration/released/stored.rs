@@ -13,7 +13,7 @@ use base64::engine::general_purpose::STANDARD;
 use futures::future::try_join_all;
 use ichor::runtime::clock;
 use ichor_certs::serving::ServingSecret;
-use ichor_core::cluster::dead_members::DeadMembers;
+use ichor_core::cluster::dead_members;
 use ichor_crds as crds;
 use ichor_ground::controller::NAMESPACE;
 use ichor_ground::{ControlPlane, Controller, Kubectl, World, ensure_eq, eventually};
@@ -387,7 +387,7 @@ fn a_request_from_git_that_a_release_has_listed_is_still_known() -> Result<()> {
     Ok(())
 }
 
-/// The condition has the members as JSON in its message, which a round trip of its type does not decode.
+/// The condition has the members as JSON in its message, from which they are migrated.
 #[test]
 fn a_dead_member_that_a_release_has_reported_is_still_known() -> Result<()> {
     let text = std::fs::read_to_string(data("stored/c0df6efe/dead.jsonl"))?;
@@ -396,7 +396,7 @@ fn a_dead_member_that_a_release_has_reported_is_still_known() -> Result<()> {
         .lines()
         .find(|line| line.contains(r#""kind":"TalosCluster""#));
     let cluster: crds::TalosCluster = serde_json::from_str(line.context("no cluster")?)?;
-    let dead = DeadMembers::of(&cluster).context("no dead members")?;
+    let dead = dead_members::of(&cluster).context("no dead members")?;
     let names: Vec<&str> = dead.members.iter().map(|member| &*member.name).collect();
     ensure_eq!(names, ["dead-c0df6efe-cp3"]);
     ensure_eq!(dead.voters, 3);

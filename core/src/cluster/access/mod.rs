@@ -115,8 +115,8 @@ fn requested_validity(request: &TalosAccessRequest) -> Option<SignedDuration> {
 /// Whether the request is an inspection, which needs no approval [inspect-only-reads].
 ///
 /// After the webhook has checked the verb `inspect`, it sets the annotation [`DECISION_ID`], as it
-/// does for an approver's decision. A copy of a request lacks a valid annotation, and so does a
-/// request that an earlier version of Ichor admitted. Both wait for an approver.
+/// does for an approver's decision. A copy of a request lacks a valid annotation. Any request
+/// without one waits for an approver.
 pub fn is_inspection(request: &TalosAccessRequest) -> bool {
     let spec = &request.spec;
     spec.is_inspection()
@@ -153,9 +153,8 @@ pub fn is_old(request: &TalosAccessRequest, now: Timestamp, history: Duration) -
 /// Whether admission has marked the decision with the ID of its admission request
 /// [old-approvals-are-not-signed].
 ///
-/// Earlier versions of Ichor set no mark, and told approvers that an approval has no effect. They
-/// also let a requester write any unknown annotation. The mark still cannot be forged, because
-/// nobody knows the ID in advance.
+/// The approver of a request without the mark may not have known that it gets a certificate. The
+/// mark cannot be forged, because nobody knows the ID in advance.
 fn has_admission_mark(request: &TalosAccessRequest) -> bool {
     let decision = request.annotations().get(DECISION_ID);
     decision.is_some_and(|id| Some(id.as_str()) == request_id(request))

@@ -1,20 +1,22 @@
 //! Compares the members of etcd with the approved machines and the ready Nodes.
 
-use super::report::{DeadMember, DeadMembers};
 use crate::cluster::etcd::{Member, hex};
 use crate::cluster::nodes::ReadyNode;
 use crate::talos::address::addresses;
 use crate::talos::membership::{is_running, node_of};
 use crate::{MachineExt as _, OperationExt as _};
-use ichor_crds::{MachineOperationPhase, MachineReclaim, TalosMachine, TalosOperation, node_name};
+use ichor_crds::{
+    DeadMember, DeadMembers, MachineOperationPhase, MachineReclaim, TalosMachine, TalosOperation,
+    node_name,
+};
 use kube::ResourceExt as _;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-/// Maximum number of dead members in the condition. etcd would need 15 voting members to have a
+/// Maximum number of dead members in the status. etcd would need 15 voting members to have a
 /// quorum with that many.
 const DEAD_MAX: usize = 7;
-/// Maximum length of a member's name in the condition.
+/// Maximum length of a member's name in the status.
 const NAME_MAX: usize = 63;
 
 /// What a control plane says about its own member.

@@ -10,5 +10,5 @@ mod report;
 mod tests;
 
 pub use find::{Facts, Membership, Reading, find, leaving_members, may_exist, runs_etcd};
-pub use join::Obstacle;
-pub use report::{Advice, DeadMember, DeadMembers, report};
+pub use join::{Obstacle, obstacle_to};
+pub use report::{Advice, advice, among, describe, of, paragraphs, report};

@@ -1,7 +1,7 @@
 use super::*;
 use crate::cluster::etcd::Member;
 use crate::cluster::nodes::ReadyNode;
-use ichor_crds::{MachineReclaim, TalosCluster, TalosMachine, TalosOperation};
+use ichor_crds::{DeadMembers, MachineReclaim, TalosCluster, TalosMachine, TalosOperation};
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{from_value, json};
 use std::collections::BTreeSet;
@@ -142,9 +142,9 @@ fn a_learner_without_a_name_is_dead_unless_a_machine_may_have_added_it() {
 fn a_dead_learner_blocks_joins_and_does_not_count_in_the_quorum() {
     let case = Case::new().learner("");
     let dead = case.dead().expect("a report");
-    assert_eq!((dead.voters, dead.living_voters()), (2, 2));
+    assert_eq!((dead.voters, join::living_voters(&dead)), (2, 2));
     assert_eq!(
-        dead.describe(),
+        describe(&dead),
         "etcd learner 0000000000000003 has no approved machine and no ready Node. etcd allows only one learner, so no control plane can join"
     );
 }
@@ -167,7 +167,7 @@ fn a_join_is_blocked_unless_etcd_has_a_quorum_to_grow_or_talos_replaces_the_memb
         dead.voters = voters;
         dead.members[0].learner = is_learner;
         let case = Case::new().machine(name, host, Membership::None);
-        let obstacle = dead.obstacle_to(&case.control_planes[2].0, Some(name), &cluster());
+        let obstacle = obstacle_to(&dead, &case.control_planes[2].0, Some(name), &cluster());
         let is_certain = obstacle.as_ref().map(|obstacle| obstacle.is_certain);
         assert_eq!(is_certain, want, "{voters} {is_learner} {name} {host}");
         if let Some(Obstacle { text, .. }) = obstacle {
@@ -223,11 +223,11 @@ fn the_advice_survives_the_status_and_has_the_adoption_first() {
     let dead = Case::new().dead();
     report(&mut status, &cluster, dead.as_ref(), Timestamp::UNIX_EPOCH);
     cluster.status = Some(status.clone());
-    let stored = DeadMembers::of(&cluster).expect("a report");
-    assert_eq!(DeadMembers::among(&cluster, ["2", "3"].iter()), dead);
-    assert_eq!(DeadMembers::among(&cluster, ["2"].iter()), None);
+    let stored = of(&cluster).expect("a report");
+    assert_eq!(among(&cluster, ["2", "3"].iter()), dead);
+    assert_eq!(among(&cluster, ["2"].iter()), None);
     assert_eq!(
-        stored.paragraphs(&cluster),
+        paragraphs(stored, &cluster),
         [
             "etcd member cp-3 (0000000000000003) has no approved machine and no ready Node. The quorum needs 2 of 3 voting members, and 2 are left, so etcd survives no further failure. No control plane can join under a new host name",
             "If cp-3 still exists, power it on, and adopt it: ichor adopt --cluster prod --add-machine 10.5.0.3 -n lab",

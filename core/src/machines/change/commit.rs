@@ -6,11 +6,12 @@ use super::acceptance::accept_command;
 use crate::MachineExt as _;
 use crate::config::configuration::Update;
 use crate::config::risks::change;
-use crate::git::pruned::{Folder, Scope};
+use crate::git::pruned::{self, Folder};
 use crate::last_change::{ChangeState, unproven_content};
 use crate::machines::hold::Hold;
 use crate::machines::{Facts, Settings};
 use crate::talos::membership::ready;
+use ichor_crds::PruneScope;
 use ichor_crds::conditions::machine as reason;
 
 /// Holds a change with `ChangePending` while more edits may follow.
@@ -49,14 +50,14 @@ pub(crate) fn early_pending_edits_hold(facts: &Facts) -> Option<Hold> {
 /// were pruned. The reason is `AwaitingAcceptance` once the cluster has reported the loss.
 pub(crate) fn pruned_patches_hold(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let cluster = facts.cluster.as_ref().ok()?;
-    let scope = Scope::of(cluster);
+    let scope = pruned::scope(cluster);
     let cause = format!(
         "{}, and the machine would lack their settings",
-        scope.loss()
+        pruned::describe_loss(scope)
     );
     let remedy = match scope {
-        Scope::Git => "Restore them in Git",
-        Scope::Applied | Scope::All => "Apply them again",
+        PruneScope::Git => "Restore them in Git",
+        PruneScope::Applied | PruneScope::All => "Apply them again",
     };
     let hold = match Folder::of(cluster, facts.objects.count) {
         Folder::Intact => return None,

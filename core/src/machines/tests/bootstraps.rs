@@ -361,7 +361,12 @@ fn a_control_plane_waits_for_a_person_after_a_restore_was_deleted() {
     };
     for (of_cluster, want) in [(RESTORING, false), (RESTORE_DELETED, true)] {
         let (mut facts, mut cluster) = (without_etcd(), recorded(1, "boot-1", true));
-        let conditions = &mut cluster.status.get_or_insert_default().conditions;
+        let status = cluster.status.get_or_insert_default();
+        status.etcd_wipe = Some(ichor_crds::EtcdWipe {
+            wiped_at: k8s_openapi::apimachinery::pkg::apis::meta::v1::Time(facts.now),
+            restore_deleted: of_cluster == RESTORE_DELETED,
+        });
+        let conditions = &mut status.conditions;
         ichor_crds::condition(
             conditions, ETCD_WIPED, true, of_cluster, "", None, facts.now,
         );

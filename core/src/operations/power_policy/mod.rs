@@ -10,7 +10,6 @@ use super::shutdown::{AGAIN_PREFIX, Deadline, Need, is_for_power_cut};
 use super::{is_over, was_withdrawn};
 use crate::OperationExt as _;
 use crate::cluster::ups::{Supply, UpsError, UpsReading};
-use crate::cluster::ups_warning;
 use crate::common::automatic::automatic_operation;
 use crate::common::requester::POWER_CUT_PREFIX;
 use crate::common::time::{format_duration, in_words, parse_duration};
@@ -111,9 +110,11 @@ impl Watch {
     /// A runtime that is always 0 can be recognized only on mains. This process may start during an
     /// outage, so it takes that one fact from the stored status.
     pub fn new(cluster: &TalosCluster) -> Self {
-        let warning = cluster.status.as_ref().and_then(ups_warning);
         Self {
-            lacks_runtime: warning.is_some_and(|warning| warning.reason == reason::RUNTIME_UNKNOWN),
+            lacks_runtime: cluster
+                .status
+                .as_ref()
+                .is_some_and(|status| status.ups_lacks_runtime),
             ..Self::default()
         }
     }
@@ -291,6 +292,7 @@ pub fn report_unwatched(
         return with_mains_power(cluster, reason::UPS_SILENT, &message, now);
     }
     let mut status = cluster.status.clone().unwrap_or_default();
+    status.ups_lacks_runtime = false;
     status
         .conditions
         .retain(|condition| condition.type_ != MAINS_POWER && condition.type_ != UPS_WARNING);

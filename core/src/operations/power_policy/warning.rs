@@ -26,6 +26,7 @@ type Warning = (&'static str, String);
 /// `DISCHARGING_ON_MAINS` or `CONTRADICTORY_FLAGS`. Such a condition is removed.
 pub(super) fn report(status: &mut TalosClusterStatus, facts: &Facts<'_>, watch: &Watch) {
     let Some(reading) = watch.last else { return };
+    status.ups_lacks_runtime = watch.lacks_runtime;
     let previous_reason = ups_warning(status).map(|warning| warning.reason.as_str());
     // These two warnings only describe the flags of a reading, so they end as soon as no current
     // reading shows those flags. The other warnings outlast an outage.
