@@ -11,7 +11,7 @@ pub mod cilium;
 pub mod cluster;
 pub mod common;
 pub mod config;
-pub mod earlier;
+mod earlier;
 pub mod forecast;
 pub mod git;
 pub mod last_change;

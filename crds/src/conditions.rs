@@ -78,8 +78,7 @@ pub const VOLUME_FAILED: &str = "VolumeFailed";
 pub const DISK_PRESSURE: &str = "DiskPressure";
 /// A TalosOperation has failed to pull an image for five minutes, and keeps trying. Only present while it is true.
 pub const PULL_KEEPS_FAILING: &str = "PullKeepsFailing";
-/// A TalosOperation waits for something that needs a person, and keeps checking. It is false while
-/// the cause may still pass by itself.
+/// A TalosOperation waits for something that needs a person, and keeps checking. Only present while it is true.
 pub const NEEDS_MANUAL_ACTION: &str = "NeedsManualAction";
 /// Ichor has powered off this worker, and has not seen it since. Only present while it is true.
 pub const POWERED_OFF: &str = "PoweredOff";

@@ -76,10 +76,11 @@ pub use node_labels::{NODE_ROLE, is_worker_role, kubelet_may_set};
 pub use node_name::node_name;
 pub use object_name::{is_namespace_name, is_object_name};
 pub use operation::{
-    ApplyManifests, CaRotation, CiliumUpgrade, ClusterShutdown, EtcdDefragment, EtcdRestore,
-    KubernetesUpgrade, MachineOperationPhase, MachineOperationStatus, NodeOperation,
-    OperationPhase, ReplaceControlPlane, RollingReboot, TalosOperation, TalosOperationSpec,
-    TalosOperationStatus, TalosUpgrade, VolumeCheck,
+    ApplyManifests, CaRotation, CiliumUpgrade, ClusterShutdown, EarlyEnd, EtcdDefragment,
+    EtcdRestore, IgnoredProblem, KubernetesUpgrade, MachineOperationPhase, MachineOperationStatus,
+    NodeOperation, OperationPhase, OperationWait, RebootOrder, ReplaceControlPlane, RollingReboot,
+    StorageProblem, TalosOperation, TalosOperationSpec, TalosOperationStatus, TalosUpgrade,
+    VolumeCheck,
 };
 pub use operation_kind::OperationKind;
 pub use patch::{PatchSecretRef, TalosConfigPatch, TalosConfigPatchSpec, TalosConfigPatchStatus};

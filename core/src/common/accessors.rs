@@ -1,7 +1,6 @@
 //! Short ways to read the statuses of Ichor's objects. An object without a status has none of these
 //! values.
 
-use ichor_crds::conditions::REPLACES;
 use ichor_crds::{
     BootImage, EtcdDatabase, Hardware, MachineOperationStatus, MachineReclaim, MachineRole,
     OperationPhase, TalosCluster, TalosMachine, TalosOperation,
@@ -154,7 +153,7 @@ impl OperationExt for TalosOperation {
     }
 
     fn replaced_hostname(&self) -> Option<&str> {
-        Some(&self.condition(REPLACES)?.message)
+        self.status.as_ref()?.replaced_hostname.as_deref()
     }
 
     fn failure_reason(&self) -> Option<&str> {

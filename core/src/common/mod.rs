@@ -4,7 +4,6 @@ pub(crate) mod accessors;
 pub mod applied;
 pub(crate) mod automatic;
 pub mod digest;
-pub(crate) mod earlier;
 pub(crate) mod expression;
 pub mod memory;
 pub(crate) mod next;

@@ -6,6 +6,8 @@
 
 pub(crate) mod change;
 pub(crate) mod effects;
+pub(crate) mod operation;
+pub(crate) mod reclaim;
 pub(crate) mod render;
 #[cfg(test)]
 pub(crate) mod tests;

@@ -1,7 +1,6 @@
 //! Tells the reconciler of a machine which operations and reclaims affect that machine.
 
 use super::conflicts::{awaits_endpoint, holds_configurations, is_over, may_act_on};
-use super::entry_flag;
 use super::kinds::{Kind, NodeAction, Request};
 use super::queue::waiting_reason;
 use super::reboot_policy::is_policy_reboot;
@@ -137,10 +136,6 @@ pub fn expects_return<'a>(
 
 /// Returns the entry of the completed power-off that has ended the last known boot of a machine
 /// [off-on-purpose].
-///
-/// Power-offs by Ichor 0.5.0 or older do not set the flag in the operation's `status.machines`, and
-/// are ignored. Otherwise, upgrading Ichor would start a rollout that has been waiting for the
-/// machine.
 pub fn last_power_off<'a>(
     machine: &TalosMachine,
     operations: impl IntoIterator<Item = &'a TalosOperation>,
@@ -155,7 +150,7 @@ pub fn last_power_off<'a>(
     let mut entries = power_offs.flat_map(TalosOperation::entries);
     entries.find(|entry| {
         entry.phase == MachineOperationPhase::Stopped
-            && entry_flag::may_rollouts_skip(entry)
+            && entry.off_on_purpose
             && entry.boot_id.as_deref() == Some(boot)
             && entry.name == machine.name_any()
     })

@@ -15,8 +15,7 @@ use crate::config::image::Registration;
 use crate::operations::steps::{Step, Task, Terms, UpgradeGoal};
 use crate::{MachineExt as _, Next, OperationExt as _};
 use ichor_crds::MachineOperationPhase::{Completed, Held, InProgress, Pending};
-use ichor_crds::conditions::operation as reason;
-use ichor_crds::{MachineOperationStatus, TalosCluster, TalosOperation};
+use ichor_crds::{EarlyEnd, MachineOperationStatus, TalosCluster, TalosOperation};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
 use std::collections::BTreeSet;
@@ -123,7 +122,7 @@ fn plan_and_select(facts: &OperationFacts, settings: &Settings) -> Result<Turn, 
     let is_rollout = Kind::of(spec).is_rollout();
     let status = facts.status();
     let stage = status.stage.as_deref();
-    let awaits_storage = status.storage_baseline.is_some();
+    let awaits_storage = status.known_storage_problems.is_some();
     let mut entries = status.machines;
 
     if must_withdraw(facts, &entries) {
@@ -256,7 +255,7 @@ fn report_withdrawal(facts: &OperationFacts) -> Report {
         .machines()
         .retain(|entry| !matches!(entry.phase, Pending | InProgress));
     draft
-        .ended(reason::WITHDRAWN, WITHDRAWN)
+        .ended_early(EarlyEnd::Withdrawn, WITHDRAWN)
         .report(Next::OnEvent)
 }
 

@@ -72,10 +72,10 @@ fn reboot_of(machine: &TalosMachine, entry: &MachineOperationStatus) -> Option<R
     let ends_staging_boot = entry.boot_id.as_ref() == Some(staged_on);
     let is_staged = last.state() == ChangeState::Staged;
     if entry.phase == MachineOperationPhase::Completed {
-        // An entry keeps a note if its machine has come back unhealthy.
-        let healthy_at = match entry.message {
-            Some(_) => None,
-            None => entry.completed_at.as_ref().map(|time| time.0),
+        let healthy_at = if entry.returned_unhealthy {
+            None
+        } else {
+            entry.completed_at.as_ref().map(|time| time.0)
         };
         return ends_staging_boot.then_some(Reboot::Passed { healthy_at });
     }

@@ -163,6 +163,7 @@ fn without_step_details(entry: MachineOperationStatus) -> MachineOperationStatus
         batch: entry.batch,
         started_at: entry.started_at,
         completed_at: entry.completed_at,
+        returned_unhealthy: entry.returned_unhealthy,
         message: entry.message,
         ..MachineOperationStatus::default()
     }

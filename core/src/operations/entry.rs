@@ -8,10 +8,8 @@ use super::{CONSENT, Halt, OperationFacts, Report, in_progress, late_return};
 use crate::Next;
 use crate::common::applied::is_applied;
 use crate::common::time::{elapsed, in_words};
+use crate::earlier;
 use crate::git::repeats::{WHY_COPY, file_remedy};
-use ichor_crds::OperationKind::{
-    CiliumUpgrade, EtcdRestore, KubernetesUpgrade, ReplaceControlPlane, TalosUpgrade,
-};
 use ichor_crds::conditions::operation as reason;
 use ichor_crds::{
     COPIED, OperationPhase, RETRY, TalosOperation, TalosOperationStatus, YES, is_copied,
@@ -77,7 +75,9 @@ pub fn entry(snapshot: &OperationFacts) -> Entry {
             Entry::Stop(snapshot.draft().failed(&why).report(Next::OnEvent))
         }
         (false, false) if is_found_late(snapshot) => Entry::Stop(found_late(snapshot)),
-        (false, false) if may_be_inherited(snapshot) => Entry::Stop(inherited(snapshot)),
+        (false, false) if let Some(why) = unexpected_start(snapshot) => {
+            Entry::Stop(snapshot.draft().failed(why).report(Next::OnEvent))
+        }
         (false, false) => Entry::Continue,
     }
 }
@@ -129,12 +129,12 @@ fn paused(snapshot: &OperationFacts) -> Report {
     draft.report(Next::OnEvent)
 }
 
-/// Whether Ichor sees an operation for the first time long after its creation. Ichor did not run, or it was an earlier version that only stored
-/// operations. Nobody expects any more that machines are stopped or wiped [consent-expires].
+/// Whether Ichor sees an operation for the first time long after its creation, for example because it did not run.
+/// Nobody expects any more that machines are stopped or wiped [consent-expires].
 fn is_found_late(snapshot: &OperationFacts) -> bool {
     let created = snapshot.operation.metadata.creation_timestamp.as_ref();
     let is_old = created.is_some_and(|created| elapsed(created.0, snapshot.now) >= CONSENT);
-    let is_untouched = snapshot.status() == TalosOperationStatus::default();
+    let is_untouched = snapshot.status().is_empty();
     // A shutdown that is superseded is completed without doing anything.
     is_old && is_untouched && snapshot.superseded_by.is_none() && !is_automatic(&snapshot.operation)
 }
@@ -148,26 +148,12 @@ fn found_late(snapshot: &OperationFacts) -> Report {
     draft.report(Next::OnEvent)
 }
 
-/// Whether an operation may have been stored by a version that did not carry out its kind, so that nobody expects it to start.
-fn may_be_inherited(snapshot: &OperationFacts) -> bool {
-    let created = snapshot.operation.metadata.creation_timestamp.as_ref();
-    let is_earlier = created.is_some_and(|it| it.0.as_second() < snapshot.leads_since.as_second());
-    let kinds = [
-        TalosUpgrade,
-        KubernetesUpgrade,
-        CiliumUpgrade,
-        ReplaceControlPlane,
-        EtcdRestore,
-    ];
-    is_earlier
-        && kinds.contains(&snapshot.operation.spec.kind)
-        && !is_automatic(&snapshot.operation)
-        && snapshot.status() == TalosOperationStatus::default()
-}
-
-fn inherited(snapshot: &OperationFacts) -> Report {
-    let text = "the operation was created before this controller started, perhaps when its kind had no effect. Cancel the operation, or resume it";
-    snapshot.draft().failed(text).report(Next::OnEvent)
+/// Returns a failure message if the operation is older than the controller, and needs a new consent.
+fn unexpected_start(snapshot: &OperationFacts) -> Option<&'static str> {
+    if is_automatic(&snapshot.operation) {
+        return None;
+    }
+    earlier::operation::doubt_about_start(&snapshot.operation, snapshot.leads_since)
 }
 
 /// Returns the status of an operation that waits for a person for this reason, whatever it was doing.

@@ -227,7 +227,7 @@ fn record_0067_a_copy_starts_nothing() {
     }
 }
 
-/// An earlier version may have stored it [consent-expires].
+/// Ichor may not have run since then [consent-expires].
 #[test]
 fn an_operation_that_is_found_long_after_its_creation_needs_a_new_consent() {
     for kind in [OperationKind::Remove, OperationKind::Shutdown] {

@@ -1,16 +1,16 @@
 //! Decides when the wait of an operation needs a person [waits-ask-for-help].
 //!
-//! The reason of the condition `NeedsManualAction` is the cause of the wait. The condition starts
-//! as false, so that its `lastTransitionTime` records when the cause began. It becomes true when
-//! the cause has lasted too long. The operation keeps waiting either way.
+//! `status.wait` records the cause of the wait, and when that cause began. The condition
+//! `NeedsManualAction` appears when the cause has lasted too long. The operation keeps waiting
+//! either way.
 
 use super::Wait;
 use super::consent::CONSENT;
 use crate::HasConditions as _;
 use crate::common::time::elapsed;
 use ichor_crds::conditions::{NEEDS_MANUAL_ACTION, machine, operation, reclaim};
-use ichor_crds::{TalosOperation, condition};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use ichor_crds::{OperationWait, TalosOperation};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
 use std::time::Duration;
 
@@ -22,35 +22,18 @@ pub fn active_condition(operation: &TalosOperation) -> Option<&Condition> {
         .find(|stored| stored.type_ == NEEDS_MANUAL_ACTION && stored.status == "True")
 }
 
-/// Updates `NeedsManualAction` for the current wait. A new cause restarts the time.
-pub(super) fn note_wait(
-    conditions: &mut Vec<Condition>,
-    wait: &Wait,
-    generation: Option<i64>,
-    now: Timestamp,
-) {
-    conditions.retain(|stored| stored.type_ != NEEDS_MANUAL_ACTION || stored.reason == wait.cause);
-    let Some(grace) = grace_period(wait.cause) else {
-        return;
-    };
-    let stored = conditions
-        .iter()
-        .find(|stored| stored.type_ == NEEDS_MANUAL_ACTION);
-    let needs_person = match stored {
-        Some(stored) => {
-            stored.status == "True" || elapsed(stored.last_transition_time.0, now) >= grace
-        }
-        None => grace.is_zero(),
-    };
-    condition(
-        conditions,
-        NEEDS_MANUAL_ACTION,
-        needs_person,
-        wait.cause,
-        &wait.message,
-        generation,
-        now,
-    );
+/// Returns `status.wait` for the current wait. A new cause restarts the time.
+pub(super) fn record(stored: Option<&OperationWait>, wait: &Wait, now: Timestamp) -> OperationWait {
+    let continued = stored.filter(|stored| stored.cause == wait.cause);
+    let since = continued.map_or(now, |stored| stored.since.0);
+    let has_needed_person = continued.is_some_and(|stored| stored.needs_manual_action);
+    let is_overdue = grace_period(wait.cause).is_some_and(|grace| elapsed(since, now) >= grace);
+    OperationWait {
+        reason: wait.reason.to_owned(),
+        cause: wait.cause.to_owned(),
+        since: Time(since),
+        needs_manual_action: has_needed_person || is_overdue,
+    }
 }
 
 /// Returns how long a cause may last before a person is needed, or `None` if `NeedsManualAction`
@@ -108,7 +91,13 @@ mod tests {
             waiting_reason(&facts.operation),
             Some(machine::CLUSTER_TRANSITIONING)
         );
-        active_condition(&facts.operation).is_some()
+        let needs_person = active_condition(&facts.operation).is_some();
+        let shown = facts.operation.condition(NEEDS_MANUAL_ACTION);
+        assert_eq!(
+            shown.map(|shown| (shown.reason.as_str(), shown.message.as_str())),
+            needs_person.then_some((cause, "why"))
+        );
+        needs_person
     }
 
     #[test]
@@ -152,5 +141,6 @@ mod tests {
         }
         facts.operation.status = Some(facts.draft().running(operation::IN_PROGRESS, "").finish());
         assert_eq!(active_condition(&facts.operation), None);
+        assert_eq!(facts.status().wait, None);
     }
 }

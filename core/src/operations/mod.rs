@@ -17,7 +17,6 @@ mod endpoint;
 #[cfg(test)]
 mod endpoint_tests;
 mod entry;
-mod entry_flag;
 mod gone;
 #[cfg(test)]
 mod guard_tests;
@@ -79,7 +78,6 @@ use crate::Next;
 use crate::common::time::elapsed;
 use crate::operations::steps::Limits;
 use consent::{CONSENT, Consent};
-use ichor_crds::conditions::REPLACES;
 use ichor_crds::{
     MachineOperationPhase, MachineOperationStatus, TalosCluster, TalosMachine, TalosOperation,
     TalosOperationStatus,
@@ -137,7 +135,7 @@ pub struct OperationFacts {
     pub is_own_cluster: bool,
     /// For how long this process has known the time that [`known_since`] returns; zero if there is none.
     pub known: Duration,
-    /// Since when this process, or an earlier one that carries out all kinds, has been the leader.
+    /// Since when this process leads, or the earlier time in the Lease's annotation `first-led-at`.
     pub leads_since: Timestamp,
     /// Another shutdown of the cluster that takes the place of this one.
     pub superseded_by: Option<String>,
@@ -161,7 +159,7 @@ impl OperationFacts {
                 .find(|machine| machine.metadata.name.as_ref() == Some(&block.machine))
             && let Some(hostname) = old.hostname()
         {
-            draft.set(REPLACES, true, REPLACES, hostname);
+            draft.set_replaced_hostname(hostname);
         }
         draft
     }

@@ -4,9 +4,9 @@
 
 use super::steps::window;
 use super::{Kind, OperationFacts, Start, Wait, is_over};
-use crate::{HasConditions as _, OperationExt as _};
+use crate::OperationExt as _;
+use ichor_crds::conditions::machine::OUTSIDE_WINDOW;
 use ichor_crds::conditions::operation::{AWAITING_SNAPSHOT, QUEUED};
-use ichor_crds::conditions::{WAITING, machine::OUTSIDE_WINDOW};
 use ichor_crds::{MachineOperationPhase, OperationPhase, TalosOperation};
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
@@ -17,11 +17,9 @@ pub fn order_key(operation: &TalosOperation) -> (Option<Timestamp>, String) {
     (created.map(|time| time.0), operation.name_any())
 }
 
-/// Returns the reason of the condition `Waiting`. An operation that has failed has no such
-/// condition.
+/// Returns `status.wait.reason`. An operation that has failed does not wait.
 pub fn waiting_reason(operation: &TalosOperation) -> Option<&str> {
-    let waiting = operation.condition(WAITING)?;
-    Some(&waiting.reason)
+    Some(&operation.status.as_ref()?.wait.as_ref()?.reason)
 }
 
 /// Whether an operation waits for a maintenance window, or is queued behind an older rollout.
@@ -80,8 +78,8 @@ mod tests {
     #[test]
     fn a_rollout_waits_for_an_older_one_that_goes_on_by_itself() {
         let waits = |reason: &str| {
-            let waiting = json!({"type": WAITING, "status": "True", "reason": reason, "message": "", "lastTransitionTime": "2026-12-01T00:00:00Z"});
-            json!({"phase": "Paused", "conditions": [waiting]})
+            let wait = json!({"reason": reason, "cause": reason, "since": "2026-12-01T00:00:00Z"});
+            json!({"phase": "Paused", "wait": wait})
         };
         let failed = json!({"phase": "Paused", "failureReason": "why"});
         // Columns: when the other rollout was created (this one at 2), its status, whether the

@@ -1,20 +1,19 @@
 //! Builds the status of a TalosOperation.
 
 use super::consent::Consent;
-use super::entry_flag;
 use super::kinds::{Kind, Request, all_steps};
 use super::{Halt, Report, Settings, Wait, manual_action};
 use crate::Next;
-use crate::common::earlier;
 use crate::common::text::{LINE_MAX, listed, shorten};
 use crate::operations::steps::{Purpose, Step, pull};
 use ichor_crds::conditions::machine::DRAIN_BLOCKED;
 use ichor_crds::conditions::operation as reason;
 use ichor_crds::conditions::{COMPLETE, FAILED, SHUTDOWN, UNMANAGED_NODES, WAITING};
-use ichor_crds::conditions::{NEEDS_MANUAL_ACTION, PULL_KEEPS_FAILING};
+use ichor_crds::conditions::{NEEDS_MANUAL_ACTION, PULL_KEEPS_FAILING, REPLACES, WORKER_FIRST};
+use ichor_crds::text::bounded;
 use ichor_crds::{
-    MachineOperationPhase, MachineOperationStatus, OperationPhase, PreflightFinding,
-    TalosOperation, TalosOperationStatus, condition,
+    EarlyEnd, MachineOperationPhase, MachineOperationStatus, OperationPhase, PreflightFinding,
+    RebootOrder, TalosOperation, TalosOperationStatus, condition,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
@@ -23,6 +22,8 @@ use k8s_openapi::jiff::Timestamp;
 pub(crate) const PAUSE_REASONS: [&str; 2] = [reason::CLUSTER_PAUSED, reason::MACHINE_PAUSED];
 /// Maximum length of the failure reason in the CRD.
 const FAILURE_MAX: usize = 2048;
+/// Maximum length of a host name in the CRD.
+const HOSTNAME_MAX: usize = 253;
 
 /// Whether the shutdown of a cluster has passed over a machine that did not respond. Its stored phase is `Stopped`, and `Completed` as soon as
 /// it responds (record 0067).
@@ -35,11 +36,11 @@ pub fn was_not_asked(entry: &MachineOperationStatus) -> bool {
 
 /// Whether the operation waits because a drain has used its time. Only a reboot waits there. Upgrades and removals fail.
 pub(super) fn has_blocked_drain(operation: &TalosOperation) -> bool {
-    let mut conditions = operation
+    let wait = operation
         .status
-        .iter()
-        .flat_map(|status| &status.conditions);
-    conditions.any(|condition| condition.type_ == WAITING && condition.reason == DRAIN_BLOCKED)
+        .as_ref()
+        .and_then(|status| status.wait.as_ref());
+    wait.is_some_and(|wait| wait.reason == DRAIN_BLOCKED)
 }
 
 /// Returns the host name of a machine, or else the name of its object.
@@ -95,6 +96,16 @@ impl Draft {
         self
     }
 
+    /// Records the host name of the control plane that a replacement removes.
+    pub(super) fn set_replaced_hostname(&mut self, hostname: &str) {
+        self.status.replaced_hostname = Some(bounded(hostname, HOSTNAME_MAX));
+    }
+
+    /// Records which machine boots a staged change first. `None` stands for the usual order.
+    pub(super) fn set_reboot_order(&mut self, order: Option<RebootOrder>) {
+        self.status.reboot_order = order;
+    }
+
     /// Returns the name of the current stage.
     pub(super) fn stage(&self) -> Option<&str> {
         self.status.stage.as_deref()
@@ -102,23 +113,57 @@ impl Draft {
 
     /// Whether the rollout ends only when storage is no worse than before it.
     pub(super) fn awaits_storage(&self) -> bool {
-        self.status.storage_baseline.is_some()
+        self.status.known_storage_problems.is_some()
     }
 
-    /// Returns the status to write.
+    /// Returns the status to write, with the conditions that follow from its fields.
     pub(super) fn finish(mut self) -> TalosOperationStatus {
         if !self.status.machines.iter().any(pull::awaits_retry) {
             self.clear(PULL_KEEPS_FAILING);
         }
-        if self
-            .status
-            .conditions
-            .iter()
-            .all(|one| one.type_ != WAITING)
-        {
-            self.clear(NEEDS_MANUAL_ACTION);
+        if let Some(hostname) = self.status.replaced_hostname.clone() {
+            self.set(REPLACES, true, REPLACES, &hostname);
         }
+        self.derive_worker_first();
+        self.derive_needs_manual_action();
         self.status
+    }
+
+    fn derive_worker_first(&mut self) {
+        match self.status.reboot_order {
+            Some(RebootOrder::WorkerFirst) => {
+                let text = "a worker boots the staged change before the only control plane";
+                self.set(WORKER_FIRST, true, WORKER_FIRST, text);
+            }
+            Some(RebootOrder::ControlPlaneFirst) => {
+                let text = "the worker cannot go first, so the only control plane boots the staged change first";
+                self.set(WORKER_FIRST, false, DRAIN_BLOCKED, text);
+            }
+            None => self.clear(WORKER_FIRST),
+        }
+    }
+
+    /// The condition has the cause of the wait, and the message of the condition `Waiting`.
+    fn derive_needs_manual_action(&mut self) {
+        let Some(wait) = self
+            .status
+            .wait
+            .clone()
+            .filter(|wait| wait.needs_manual_action)
+        else {
+            self.clear(NEEDS_MANUAL_ACTION);
+            return;
+        };
+        let conditions = &mut self.status.conditions;
+        // A new cause gets a new `lastTransitionTime`.
+        conditions
+            .retain(|stored| stored.type_ != NEEDS_MANUAL_ACTION || stored.reason == wait.cause);
+        let message = conditions
+            .iter()
+            .find(|stored| stored.type_ == WAITING)
+            .map(|waiting| waiting.message.clone())
+            .unwrap_or_default();
+        self.set(NEEDS_MANUAL_ACTION, true, &wait.cause, &message);
     }
 
     /// Returns a report that writes the status.
@@ -203,7 +248,8 @@ impl Draft {
         let conditions = &mut self.status.conditions;
         conditions
             .retain(|one| one.type_ != WAITING || self.consent.is_limited_wait(one) == is_limited);
-        manual_action::note_wait(conditions, wait, self.generation, self.now);
+        let record = manual_action::record(self.status.wait.as_deref(), wait, self.now);
+        self.status.wait = Some(Box::new(record));
         self.set(WAITING, true, wait.reason, &wait.message);
         self.set(COMPLETE, false, wait.reason, &wait.message);
         self
@@ -213,7 +259,7 @@ impl Draft {
     pub(super) fn failed(mut self, why: &str) -> Self {
         let why = shorten(why, FAILURE_MAX);
         self.status.phase = OperationPhase::Paused;
-        self.clear(WAITING);
+        self.end_wait();
         self.set(FAILED, true, reason::STEP_FAILED, &why);
         self.set(COMPLETE, false, reason::STEP_FAILED, &why);
         self.status.failure_reason = Some(why);
@@ -224,20 +270,12 @@ impl Draft {
     pub(super) fn retried(mut self) -> Self {
         let now = Some(Time(self.now));
         self.status.last_retry.clone_from(&now);
-        let gives_up = self
-            .status
-            .failure_reason
-            .as_deref()
-            .is_some_and(earlier::gives_up_on_resume);
         for machine in &mut self.status.machines {
             match machine.phase {
                 MachineOperationPhase::InProgress => {}
                 // It may have rebooted before the person resumed the operation.
                 MachineOperationPhase::Pending => {
                     machine.boot_id = None;
-                    if gives_up && machine.message.is_some() {
-                        entry_flag::let_shutdown_skip(machine);
-                    }
                     pull::restart_steps(machine);
                     continue;
                 }
@@ -250,6 +288,7 @@ impl Draft {
             machine.refusals = None;
             machine.failed = None;
             machine.stopped_at = None;
+            machine.returned_unhealthy = false;
             machine.message = None;
         }
         self.drain_again();
@@ -276,7 +315,7 @@ impl Draft {
         self.status.phase = OperationPhase::InProgress;
         self.status.failure_reason = None;
         self.status.started_at.get_or_insert(Time(self.now));
-        self.clear(WAITING);
+        self.end_wait();
         self.clear(FAILED);
         self.set(COMPLETE, false, reason, &self.with_unmanaged(message));
         self.marked()
@@ -363,17 +402,27 @@ impl Draft {
 
     /// Ends the operation. `result` says what is left to do.
     pub(super) fn completed(self, result: &str) -> Self {
-        self.ended(reason::COMPLETED, result)
+        self.ended(None, result)
     }
 
-    /// Ends the operation for this reason.
-    pub(super) fn ended(mut self, reason: &str, result: &str) -> Self {
+    /// Ends the operation before it has done all its work.
+    pub(super) fn ended_early(self, why: EarlyEnd, result: &str) -> Self {
+        self.ended(Some(why), result)
+    }
+
+    fn ended(mut self, early: Option<EarlyEnd>, result: &str) -> Self {
+        let reason = match early {
+            None => reason::COMPLETED,
+            Some(EarlyEnd::Withdrawn) => reason::WITHDRAWN,
+            Some(EarlyEnd::ShutdownIncomplete) => reason::SHUTDOWN_INCOMPLETE,
+        };
+        self.status.ended_early = early;
         self.status.phase = OperationPhase::Completed;
         self.status.completed_at.get_or_insert(Time(self.now));
-        self.status.storage_baseline = None;
+        self.status.known_storage_problems = None;
         self.status.findings.clear();
         self.status.failure_reason = None;
-        self.clear(WAITING);
+        self.end_wait();
         self.clear(FAILED);
         self.set(COMPLETE, true, reason, result);
         if self.is_shutdown {
@@ -392,13 +441,18 @@ impl Draft {
         self
     }
 
-    pub(super) fn set(&mut self, kind: &str, status: bool, reason: &str, message: &str) {
+    fn end_wait(&mut self) {
+        self.status.wait = None;
+        self.clear(WAITING);
+    }
+
+    fn set(&mut self, kind: &str, status: bool, reason: &str, message: &str) {
         let (generation, now) = (self.generation, self.now);
         let conditions = &mut self.status.conditions;
         condition(conditions, kind, status, reason, message, generation, now);
     }
 
-    pub(super) fn clear(&mut self, kind: &str) {
+    fn clear(&mut self, kind: &str) {
         let conditions = &mut self.status.conditions;
         conditions.retain(|condition| condition.type_ != kind);
     }

@@ -76,7 +76,7 @@ mod tests {
 
     #[test]
     fn only_a_rollout_that_is_draining_has_upcoming_machines() {
-        let waits = |reason| json!([{"type": "Waiting", "status": "True", "reason": reason, "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"}]);
+        let waits = |reason: &str| json!({"reason": reason, "cause": reason, "since": "2026-01-01T00:00:00Z"});
         // Columns: the case, the status of the operation, the entry of machine a, and the machines
         // that are still to be drained.
         for (case, mut status, first, want) in [
@@ -100,19 +100,19 @@ mod tests {
             ),
             (
                 "a health check",
-                json!({"phase": "Paused", "conditions": waits("HealthCheckFailed")}),
+                json!({"phase": "Paused", "wait": waits("HealthCheckFailed")}),
                 json!({"phase": "Completed"}),
                 "b",
             ),
             (
                 "the window has closed",
-                json!({"phase": "Paused", "conditions": waits("OutsideMaintenanceWindow")}),
+                json!({"phase": "Paused", "wait": waits("OutsideMaintenanceWindow")}),
                 json!({"phase": "Completed"}),
                 "",
             ),
             (
                 "paused",
-                json!({"phase": "Paused", "conditions": waits("Paused")}),
+                json!({"phase": "Paused", "wait": waits("Paused")}),
                 json!({"phase": "Completed"}),
                 "",
             ),

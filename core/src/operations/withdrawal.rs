@@ -2,14 +2,12 @@
 
 use super::OperationFacts;
 use super::kinds::{Kind, Request, all_steps};
-use crate::common::earlier;
 use crate::common::version::Minor;
 use crate::config::image::Upgrade;
 use crate::operations::steps::Purpose;
-use crate::{HasConditions as _, MachineExt as _, OperationExt as _};
-use ichor_crds::conditions::operation as reason;
+use crate::{MachineExt as _, OperationExt as _};
 use ichor_crds::{
-    AUTOMATIC, MachineOperationPhase, MachineOperationStatus, TalosCluster, TalosMachine,
+    AUTOMATIC, EarlyEnd, MachineOperationPhase, MachineOperationStatus, TalosCluster, TalosMachine,
     TalosOperation, UpgradePolicy,
 };
 use kube::ResourceExt as _;
@@ -23,9 +21,8 @@ pub(super) const WITHDRAWN: &str = "the upgrade has stopped, because the TalosCl
 
 /// Whether an operation has ended because it was withdrawn. Its phase is `Completed`.
 pub fn was_withdrawn(operation: &TalosOperation) -> bool {
-    operation.conditions().iter().any(|condition| {
-        condition.reason == reason::WITHDRAWN || earlier::is_withdrawal(&condition.message)
-    })
+    let status = operation.status.as_ref();
+    status.is_some_and(|status| status.ended_early == Some(EarlyEnd::Withdrawn))
 }
 
 /// Whether the operation is a rollout that a policy has started.

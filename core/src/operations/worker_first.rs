@@ -1,8 +1,8 @@
 //! Tracks the worker that a rolling reboot puts before the only control plane [order-by-harm].
 //!
-//! This leading worker boots a staged change first. A step reads only its own machines, so the
-//! condition `WorkerFirst` records the order. If the worker cannot be drained, the condition
-//! becomes false, the worker is uncordoned, and the control plane reboots first after all.
+//! This leading worker boots a staged change first. A step reads only its own machines, so
+//! `status.rebootOrder` records the order. If the worker cannot be drained, it is uncordoned, and
+//! the control plane reboots first after all.
 
 use super::kinds::{Request, canary, is_member};
 use super::status::{Draft, has_blocked_drain};
@@ -13,10 +13,10 @@ use crate::common::time::elapsed;
 use crate::last_change::LastChange;
 use crate::{HasConditions as _, MachineExt as _, OperationExt as _};
 use ichor_crds::MachineOperationPhase::{Held, InProgress, Pending};
-use ichor_crds::conditions::machine::{CLUSTER_TRANSITIONING, DRAIN_BLOCKED};
+use ichor_crds::conditions::WAITING;
+use ichor_crds::conditions::machine::CLUSTER_TRANSITIONING;
 use ichor_crds::conditions::reclaim::KUBERNETES_UNAVAILABLE;
-use ichor_crds::conditions::{WAITING, WORKER_FIRST};
-use ichor_crds::{Acceptance, MachineOperationStatus, TalosMachine, TalosOperation};
+use ichor_crds::{Acceptance, MachineOperationStatus, RebootOrder, TalosMachine, TalosOperation};
 
 /// The failed preflight checks that keep a Node from being drained.
 const DRAIN_FINDINGS: [&str; 4] = [
@@ -45,21 +45,15 @@ pub(super) fn guarded_control_plane(facts: &OperationFacts) -> Option<&TalosMach
     control_planes.next().is_none().then_some(first)
 }
 
-/// Sets the condition `WorkerFirst` if a new plan puts a worker before the only control plane, and
-/// removes it otherwise. A control plane that runs Ichor is always last, so a worker before it is
-/// nothing special.
+/// Records whether a new plan puts a worker before the only control plane. A control plane that
+/// runs Ichor is always last, so a worker before it is nothing special.
 pub(super) fn record_order(draft: &mut Draft, facts: &OperationFacts) {
     let Some(control_plane) = guarded_control_plane(facts) else {
         return;
     };
-    if open_position(draft.machines(), control_plane) == Some(1)
-        && !canary::runs_ichor(control_plane, own_node(facts))
-    {
-        let text = "a worker boots the staged change before the only control plane";
-        draft.set(WORKER_FIRST, true, WORKER_FIRST, text);
-    } else {
-        draft.clear(WORKER_FIRST);
-    }
+    let is_worker_first = open_position(draft.machines(), control_plane) == Some(1)
+        && !canary::runs_ichor(control_plane, own_node(facts));
+    draft.set_reboot_order(is_worker_first.then_some(RebootOrder::WorkerFirst));
 }
 
 /// Returns a wait while a worker may still stage the change that the only control plane has staged.
@@ -98,12 +92,12 @@ pub(super) fn must_settle(
 
 /// Whether a worker was put before the only control plane, and has not rebooted yet.
 pub(super) fn is_leading(operation: &TalosOperation) -> bool {
-    has_worker_first_status(operation, "True") && !has_rebooted_any(operation)
+    reboot_order(operation) == Some(RebootOrder::WorkerFirst) && !has_rebooted_any(operation)
 }
 
 /// Whether the leading worker has lost its place, so that the control plane reboots first.
 pub(super) fn is_given_up(operation: &TalosOperation) -> bool {
-    has_worker_first_status(operation, "False")
+    reboot_order(operation) == Some(RebootOrder::ControlPlaneFirst)
 }
 
 /// Takes the first place from the leading worker if it cannot be drained, or is no longer suitable.
@@ -126,9 +120,7 @@ pub(super) fn give_up(facts: &OperationFacts, settings: &Settings) -> Option<Dra
     } else {
         worker.phase = Held;
     }
-    let text =
-        "the worker cannot go first, so the only control plane boots the staged change first";
-    draft.set(WORKER_FIRST, false, DRAIN_BLOCKED, text);
+    draft.set_reboot_order(Some(RebootOrder::ControlPlaneFirst));
     Some(draft)
 }
 
@@ -197,7 +189,7 @@ pub(super) fn requeue(facts: &OperationFacts) -> Option<Draft> {
     };
     second.batch = first.batch;
     *first = std::mem::replace(second, worker);
-    draft.clear(WORKER_FIRST);
+    draft.set_reboot_order(None);
     Some(draft)
 }
 
@@ -234,10 +226,6 @@ fn has_rebooted_any(operation: &TalosOperation) -> bool {
         .any(|entry| entry.boot_id.is_some())
 }
 
-/// Whether the condition `WorkerFirst` has this status.
-fn has_worker_first_status(operation: &TalosOperation, status: &str) -> bool {
-    operation
-        .conditions()
-        .iter()
-        .any(|condition| condition.type_ == WORKER_FIRST && condition.status == status)
+fn reboot_order(operation: &TalosOperation) -> Option<RebootOrder> {
+    operation.status.as_ref()?.reboot_order
 }

@@ -171,7 +171,6 @@ mod tests {
 
     #[test]
     fn each_state_has_one_word() {
-        let withdrawn = "the upgrade has stopped, because the TalosCluster no longer asks for it. Machines that are upgraded keep their version";
         let done = json!([{"name": "a", "phase": "Completed"}]);
         for (phase, kind, reason, message, machines, want) in [
             (
@@ -201,8 +200,8 @@ mod tests {
             (
                 "Completed",
                 COMPLETE,
-                COMPLETED,
-                withdrawn,
+                "Withdrawn",
+                "",
                 json!([]),
                 "Cancelled",
             ),

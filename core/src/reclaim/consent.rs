@@ -2,7 +2,6 @@
 //! identity or host name of the machine changed, if more would be destroyed, or if etcd is in a worse state. It is also refused if the
 //! consent has expired [consent-expires]. A wipe that destroys less is accepted, and so is better health.
 
-use super::earlier;
 use super::facts::Facts;
 use super::rules::Assessment;
 use super::step::Ending;
@@ -10,6 +9,7 @@ use super::tries;
 use crate::cluster::quorum::{self, Effect};
 use crate::common::text::{lines, listed};
 use crate::common::time::elapsed;
+use crate::earlier::reclaim::inspection_warning;
 use ichor_crds::conditions::WAITING;
 use ichor_crds::conditions::reclaim as reason;
 use ichor_crds::{
@@ -348,7 +348,7 @@ fn warnings(looks: &Looks) -> Option<String> {
         .shown
         .warnings
         .iter()
-        .map(|warning| earlier::inspection_warning(warning))
+        .map(|warning| inspection_warning(warning))
         .collect();
     let grave = lines(&looks.assessment.grave);
     let new: Vec<String> = grave

@@ -5,7 +5,6 @@
 
 mod approved;
 mod consent;
-mod earlier;
 mod facts;
 mod next;
 mod node;

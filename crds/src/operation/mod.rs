@@ -8,8 +8,8 @@ pub use blocks::{
     KubernetesUpgrade, NodeOperation, ReplaceControlPlane, RollingReboot, TalosUpgrade,
 };
 pub use status::{
-    MachineOperationPhase, MachineOperationStatus, OperationPhase, TalosOperationStatus,
-    VolumeCheck,
+    EarlyEnd, IgnoredProblem, MachineOperationPhase, MachineOperationStatus, OperationPhase,
+    OperationWait, RebootOrder, StorageProblem, TalosOperationStatus, VolumeCheck,
 };
 
 use crate::{Acceptance, LocalReference, MachineTarget, OperationKind};

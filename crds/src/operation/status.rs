@@ -54,7 +54,26 @@ pub struct TalosOperationStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub snapshot: Option<String>,
-    /// For a rollout that waits for storage: problems that Longhorn or Rook already had before the rollout. The rollout does not wait for these problems to end. The list is removed when the rollout ends.
+    /// For replaceControlPlane: hostname of the old machine.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 253))]
+    pub replaced_hostname: Option<String>,
+    /// With only one control plane: which machine boots a staged change first.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "RebootOrder")]
+    pub reboot_order: Option<RebootOrder>,
+    /// What the operation waits for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub wait: Option<Box<OperationWait>>,
+    /// Why a completed operation has left work undone.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "EarlyEnd")]
+    pub ended_early: Option<EarlyEnd>,
+    /// Problems that Longhorn or Rook had before the rollout. It waits only for new or worse problems.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 1024))]
+    pub known_storage_problems: Option<Vec<StorageProblem>>,
+    /// Replaced by knownStorageProblems.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 1024), inner(length(max = 512)))]
     pub storage_baseline: Option<Vec<String>>,
@@ -90,6 +109,81 @@ impl TalosOperationStatus {
     pub fn has_started(&self) -> bool {
         self.started_at.is_some() || self.phase == OperationPhase::InProgress
     }
+
+    /// Whether the status records nothing, whichever format it was stored in.
+    pub fn is_empty(&self) -> bool {
+        let empty = Self {
+            format: self.format,
+            ..Self::default()
+        };
+        *self == empty
+    }
+}
+
+/// Order of a rolling reboot in a cluster with one control plane.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum RebootOrder {
+    /// A worker boots the staged change before the control plane.
+    WorkerFirst,
+    /// That worker has lost its place, for example because it cannot be drained.
+    ControlPlaneFirst,
+}
+
+/// A wait of an operation.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct OperationWait {
+    /// Reason of the condition Waiting.
+    #[schemars(length(max = 64))]
+    pub reason: String,
+    /// The reason, or a more exact cause.
+    #[schemars(length(max = 64))]
+    pub cause: String,
+    /// Time when the cause began.
+    pub since: Time,
+    /// Whether only a person can end the wait.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub needs_manual_action: bool,
+}
+
+/// Why a completed operation has left work undone.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum EarlyEnd {
+    /// The policy that started the operation no longer asks for it.
+    Withdrawn,
+    /// A shutdown has ended before it asked every machine to stop.
+    ShutdownIncomplete,
+}
+
+/// A problem of Longhorn or Rook.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct StorageProblem {
+    /// KIND NAMESPACE/NAME.
+    #[schemars(length(max = 512))]
+    pub object: String,
+    /// The problem, such as NotHealthy or Ceph's OSD_DOWN.
+    #[schemars(length(max = 512))]
+    pub reason: String,
+    /// Number of affected parts, if known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub count: Option<i64>,
+}
+
+/// A problem that stops an operation only once.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum IgnoredProblem {
+    /// Longhorn has not moved its replicas in time. The wipe then may destroy their data.
+    UnmovedReplicas,
+    /// The new version of Kubernetes removes APIs that are in use.
+    #[serde(rename = "RemovedAPIs")]
+    RemovedApis,
+    /// An installation has left out kernel arguments.
+    MissingKernelArguments,
+    /// Pods have not restarted in time after a CA rotation.
+    PodsNotRestarted,
+    /// The machine cannot be asked to shut down, and may keep running.
+    ShutdownNotSent,
 }
 
 /// Phase of one machine in an operation.
@@ -196,7 +290,20 @@ pub struct MachineOperationStatus {
     /// Completion time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub completed_at: Option<Time>,
-    /// Whether the operation has stopped for a problem that it ignores if you resume it. Such problems are Longhorn replicas that could not be moved before a wipe, removed Kubernetes APIs that are in use, missing kernel arguments, Pods that have not restarted after a CA rotation, and a machine that a shutdown cannot reach. In a power-off, true means instead that rollouts may skip the machine. In an automatic rolling reboot, true means that this control plane was moved to the end of status.machines, because etcd could not spare it.
+    /// Problem that has stopped the operation, and that a resume ignores. With UnmovedReplicas, a wipe abandons Longhorn's replicas.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "IgnoredProblem")]
+    pub ignored_on_resume: Option<IgnoredProblem>,
+    /// After a power-off: whether rollouts may skip the machine.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub off_on_purpose: bool,
+    /// Whether rebootPolicy reboots this control plane last, because etcd could not spare it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub waited_for_etcd: bool,
+    /// Whether the machine was unhealthy after its reboot, or could not be uncordoned.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub returned_unhealthy: bool,
+    /// Replaced by ignoredOnResume, offOnPurpose and waitedForEtcd.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub warned: Option<bool>,
     /// In a rollout: whether a step, such as a drain, failed on this machine. The operation pauses when the other machines of the batch are done.

@@ -59,7 +59,7 @@ pub async fn late_pause(
     }))
 }
 
-/// Returns since when controllers have carried out all kinds. Earlier leaders matter only for an operation that is older than this one, and new to it.
+/// Returns when a controller has first led, as the Lease records it. Earlier leaders matter only for an operation that is older than this one, and new to it.
 async fn first_led_at(
     context: &Context,
     operation: &TalosOperation,
@@ -69,7 +69,7 @@ async fn first_led_at(
     let is_new = operation
         .status
         .as_ref()
-        .is_none_or(|it| *it == TalosOperationStatus::default());
+        .is_none_or(TalosOperationStatus::is_empty);
     if !is_new || created.is_none_or(|it| it.0 >= own) {
         return Ok(own);
     }

@@ -24,7 +24,7 @@ pub struct Repeats {
 impl Repeats {
     /// Starts a task that records the operations that the watch reports. Recording them in the
     /// reconciler is not enough, because it skips ended and deleted operations. An operation may have
-    /// ended under an earlier release of Ichor, or may be cancelled before its first reconcile.
+    /// ended without a record, or may be cancelled before its first reconcile.
     pub(super) fn watch(manager: &mut Manager) -> Arc<Self> {
         let leases = Api::namespaced(manager.client.clone(), &manager.namespace);
         let repeats = Arc::new(Self {

@@ -27,7 +27,7 @@ pub async fn await_storage(
         .any(|cluster| storage::is_awaited(&cluster.spec));
     let runner = context.runner(&facts.operation);
     let report_wait = |wait| halted(facts, Halt::Wait(wait), &context.settings);
-    match &status.storage_baseline {
+    match &status.known_storage_problems {
         Some(baseline) => {
             if is_enabled {
                 let problems_now = runner
@@ -42,13 +42,14 @@ pub async fn await_storage(
             if !tasks.is_empty() {
                 return None;
             }
-            status.storage_baseline = None;
+            status.known_storage_problems = None;
         }
         None if is_enabled && tasks.iter().any(Task::reboots) => {
             let drains = tasks.iter().any(Task::needs_kubernetes);
             match runner.storage_problems(None).await {
                 Ok(Some(problems)) => {
-                    status.storage_baseline = Some(storage::baseline(&status, &problems, drains));
+                    status.known_storage_problems =
+                        Some(storage::baseline(&status, &problems, drains));
                 }
                 Err(why) if drains => {
                     // If the whole Kubernetes API is down, the preflight names the cause and the

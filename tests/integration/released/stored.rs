@@ -269,13 +269,34 @@ async fn open(client: &Client, stored: &Value) -> Result<()> {
         "TalosStorage" => round_trip::<crds::TalosStorage>,
         _ => bail!("the kind is unknown"),
     };
-    contains(&round_trip(stored)?, stored, "").context("the type lost a field")?;
+    let kept = without_migrated_forms(stored);
+    contains(&round_trip(stored)?, &kept, "").context("the type lost a field")?;
     if name(stored) == "ichor-webhook-tls" {
         let secret: Secret = serde_json::from_value(served)?;
         let files = secret.data.into_iter().flatten();
         ServingSecret::from_data(&files.map(|(key, bytes)| (key, bytes.0)).collect())?;
     }
     Ok(())
+}
+
+/// Returns an object without the parts of its status that the migration may replace. The module `earlier` of `ichor-crds` tests those.
+fn without_migrated_forms(stored: &Value) -> Value {
+    let fields: &[&str] = match stored["kind"].as_str() {
+        Some("TalosCluster") => &["conditions"],
+        Some("TalosMachine") => &["conditions", "clusterSettings"],
+        Some("TalosOperation") => &["conditions", "storageBaseline"],
+        _ => &[],
+    };
+    let mut object = stored.clone();
+    if let Some(Value::Object(status)) = object.get_mut("status") {
+        status.retain(|field, _| !fields.contains(&field.as_str()));
+        if let Some(Value::Array(entries)) = status.get_mut("machines") {
+            for entry in entries.iter_mut().filter_map(Value::as_object_mut) {
+                entry.remove("warned");
+            }
+        }
+    }
+    object
 }
 
 /// Returns access to the objects of the same kind as `object`.

@@ -111,16 +111,16 @@ fn a_worker_that_returns_has_time_to_boot() {
 }
 
 #[test]
-fn only_a_power_off_of_this_release_on_the_last_boot_counts() {
+fn only_a_power_off_on_purpose_on_the_last_boot_counts() {
     let mut machine = joined("worker");
     machine.status.get_or_insert_default().boot_id = Some("last".to_owned());
-    for (boot, warned, want) in [
-        ("last", Some(true), true),
-        ("older", Some(true), false),
-        ("last", None, false),
+    for (boot, is_on_purpose, want) in [
+        ("last", true, true),
+        ("older", true, false),
+        ("last", false, false),
     ] {
         let mut operation = completed_power_off(&machine, boot, now());
-        operation.status.get_or_insert_default().machines[0].warned = warned;
+        operation.status.get_or_insert_default().machines[0].off_on_purpose = is_on_purpose;
         assert_eq!(last_power_off(&machine, [&operation]).is_some(), want);
     }
 }

@@ -407,11 +407,11 @@ fn only_a_wait_for_another_machine_drops_a_staged_change_for_a_rollout() {
 
 #[test]
 fn a_rollout_does_not_wait_for_the_status_of_a_machine_that_it_has_found_healthy() {
-    for (sick_for, note, want) in [(2, None, false), (2, Some("a note"), true), (0, None, true)] {
+    for (sick_for, was_unhealthy, want) in [(2, false, false), (2, true, true), (0, false, true)] {
         let mut entry = entry_of_other(1);
         entry["bootID"] = json!(STAGING_BOOT);
         entry["completedAt"] = json!(ago(Duration::from_mins(1)));
-        entry["message"] = json!(note);
+        entry["returnedUnhealthy"] = json!(was_unhealthy);
         let (facts, task) = before_call(&rolling(), &entry);
         let mut other = Worker::with(ENV, 9)
             .booted()
@@ -420,6 +420,6 @@ fn a_rollout_does_not_wait_for_the_status_of_a_machine_that_it_has_found_healthy
         other.metadata.name = Some(uuid(2));
         let tests = open_tests([&other], &[&facts.operation], now(), SETTINGS.test_limits());
         let wait = preflight::wait_before_reboot(&facts, &task, &[], &tests);
-        assert_eq!(wait.is_some(), want, "{sick_for} {note:?}");
+        assert_eq!(wait.is_some(), want, "{sick_for} {was_unhealthy}");
     }
 }

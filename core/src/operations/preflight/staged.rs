@@ -95,7 +95,7 @@ fn delays_reboot(operation: &TalosOperation, machine: &TalosMachine, test: &Open
             .is_some_and(|(own, other)| {
                 own.batch == other.batch && other.phase != MachineOperationPhase::Pending
             });
-    // Only the reboot policy has waited for a correction without a limit in earlier releases.
+    // Only the reboot policy waits for an overdue test, and so for a correction, without a limit.
     let has_expired = test.is_overdue && !is_policy_reboot(operation);
     // Two operations must not wait for each other before either has made its call.
     let is_running = test.phase != Phase::BeforeBoot && !test.has_returned;

@@ -9,14 +9,14 @@ use crate::earlier::change::may_have_inherited_change;
 use crate::last_change::{ChangeState, Content, Release, reboot_record, unproven_content};
 use crate::machines::change::gate;
 use crate::machines::testing::is_failing_after_boot;
-use crate::operations::entry_flag;
 use crate::operations::kinds::{MACHINES_MAX, canary, one_at_a_time};
+use crate::operations::queue::waiting_reason;
 use crate::operations::steps::{StagedConfiguration, Step, window};
 use crate::operations::{CONSENT, OperationFacts, worker_first};
 use crate::talos::membership::{is_healthy, is_powered_off, is_ready, is_running, is_silent};
-use crate::{HasConditions as _, MachineExt as _, OperationExt as _};
+use crate::{MachineExt as _, OperationExt as _};
 use ichor_crds::MachineOperationPhase::{Held, InProgress, Pending};
-use ichor_crds::conditions::{WAITING, machine::CLUSTER_TRANSITIONING};
+use ichor_crds::conditions::machine::CLUSTER_TRANSITIONING;
 use ichor_crds::{MachineOperationStatus, OperationPhase, TalosCluster, TalosMachine};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt as _;
@@ -126,7 +126,7 @@ fn is_needed_by_etcd(
     machine: &TalosMachine,
     facts: &OperationFacts,
 ) -> bool {
-    // The condition `Waiting` does not name a machine. Only one machine is rebooted at a time, so
+    // `status.wait` does not name a machine. Only one machine is rebooted at a time, so
     // the wait belongs to the first open entry, if a step has left its message there.
     let first = facts
         .operation
@@ -134,10 +134,7 @@ fn is_needed_by_etcd(
         .iter()
         .find(|open| matches!(open.phase, Pending | InProgress));
     let is_own = first.is_some_and(|first| first.name == entry.name) && entry.message.is_some();
-    let waits =
-        facts.operation.conditions().iter().any(|condition| {
-            condition.type_ == WAITING && condition.reason == CLUSTER_TRANSITIONING
-        });
+    let waits = waiting_reason(&facts.operation) == Some(CLUSTER_TRANSITIONING);
     is_own && waits && machine.is_control_plane()
 }
 
@@ -192,8 +189,7 @@ fn may_go_on_without(
         | ChangeState::Trying
         | ChangeState::Staged
         | ChangeState::Settling => false,
-        // Release 0.4.0 counted a change as settled at the first healthy reading. The machine may
-        // have failed after that, so check its health here.
+        // The machine may have failed after its change has settled, so check its health here.
         ChangeState::Settled => {
             is_healthy(machine) || have_followers_restaged(entry, cluster, facts)
         }
@@ -288,9 +284,8 @@ fn replan(
     // the control plane stays there while the workers wait for something else.
     let old_entry = |machine: &TalosMachine| planned.get(&machine.name_any());
     let has_waited = |machine: &TalosMachine| {
-        old_entry(machine).is_some_and(|entry| {
-            entry_flag::has_waited_for_etcd(entry) || is_needed_by_etcd(entry, machine, facts)
-        })
+        old_entry(machine)
+            .is_some_and(|entry| entry.waited_for_etcd || is_needed_by_etcd(entry, machine, facts))
     };
     to_reboot.sort_by_key(|machine| has_waited(machine));
     // The status has room for a limited number of entries. The next operation reboots the rest.
@@ -310,9 +305,7 @@ fn replan(
     for (machine, batch) in numbered {
         let mut entry = pending_entry(machine, Some(batch));
         entry.message = old_entry(machine).and_then(|old| old.message.clone());
-        if has_waited(machine) {
-            entry_flag::note_wait_for_etcd(&mut entry);
-        }
+        entry.waited_for_etcd = has_waited(machine);
         entries.push(entry);
     }
 }

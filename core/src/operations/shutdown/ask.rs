@@ -3,7 +3,6 @@
 use super::stage::{entry, is_own, stops_in_last_stage};
 use crate::Recorded;
 use crate::common::text::{LINE_MAX, listed, shorten};
-use crate::operations::entry_flag;
 use crate::operations::record::recorded;
 use crate::operations::status::Draft;
 use crate::operations::steps::record;
@@ -12,7 +11,7 @@ use crate::talos::calls::{Cause, Order, Power, ReadFailure};
 use crate::talos::membership::node_of;
 use ichor_crds::conditions::{operation as reason, reclaim::NOT_READY};
 use ichor_crds::{
-    MachineOperationPhase, MachineOperationStatus, TalosMachine, TalosOperation,
+    IgnoredProblem, MachineOperationPhase, MachineOperationStatus, TalosMachine, TalosOperation,
     TalosOperationStatus,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -172,7 +171,7 @@ fn answer<F>(
     };
     entry.boot_id = boot;
     entry.message = message;
-    entry_flag::end_shutdown_skip(entry);
+    entry.ignored_on_resume = None;
     Ok(fresh)
 }
 
@@ -189,7 +188,7 @@ fn last_boot(
     // A person has resumed the operation although the machine could not be asked.
     let is_given_up = before
         .filter(is_pending)
-        .is_some_and(entry_flag::may_shutdown_skip);
+        .is_some_and(|entry| entry.ignored_on_resume == Some(IgnoredProblem::ShutdownNotSent));
     let asked = before.filter(|it| !is_pending(it));
     match failure.cause {
         Cause::Unreachable if !is_given_up => Ok(asked.and_then(|it| it.boot_id.clone())),
@@ -215,7 +214,7 @@ fn unread(
                 entry.hostname = machine.hostname().map(str::to_owned);
                 entry.phase = MachineOperationPhase::Pending;
                 entry.message = Some(shorten(why, LINE_MAX));
-                entry_flag::let_shutdown_skip(entry);
+                entry.ignored_on_resume = Some(IgnoredProblem::ShutdownNotSent);
             }
             Halt::Fail(format!(
                 "{why}. If you resume the operation, it continues without the machines that still cannot be asked, which keep running"

@@ -1,11 +1,10 @@
 //! The deadline of a shutdown, and the questions that decide whether such a shutdown goes on
 //! [shutdown-fits-a-battery].
 
+use crate::OperationExt as _;
 use crate::common::time::{elapsed, parse_duration};
 use crate::operations::Request;
-use crate::{HasConditions as _, OperationExt as _};
-use ichor_crds::conditions::{COMPLETE, operation as reason};
-use ichor_crds::{AUTOMATIC, OperationPhase, TalosOperation};
+use ichor_crds::{AUTOMATIC, EarlyEnd, OperationPhase, TalosOperation};
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
 use std::ops::RangeInclusive;
@@ -93,11 +92,10 @@ pub(in crate::operations) fn is_for_power_cut(operation: &TalosOperation) -> boo
 }
 
 /// Whether a shutdown has ended before every machine was asked to stop. Its phase is `Completed`
-/// all the same, so only the reason of its condition shows this.
+/// all the same.
 pub fn is_incomplete(operation: &TalosOperation) -> bool {
-    operation.conditions().iter().any(|condition| {
-        condition.type_ == COMPLETE && condition.reason == reason::SHUTDOWN_INCOMPLETE
-    })
+    let status = operation.status.as_ref();
+    status.is_some_and(|status| status.ended_early == Some(EarlyEnd::ShutdownIncomplete))
 }
 
 /// Whether a shutdown has asked all machines to stop, and has recorded a request at `time` or

@@ -19,8 +19,8 @@ use crate::operations::{Halt, OperationFacts, Settings};
 use crate::talos::calls::{Order, Power, ReadFailure, Stage as TalosStage};
 use crate::{Next, OperationExt as _};
 use ichor_crds::MachineOperationPhase::{InProgress, Pending, Stopped};
-use ichor_crds::TalosMachine;
 use ichor_crds::conditions::{operation as reason, reclaim::NOT_READY};
+use ichor_crds::{EarlyEnd, TalosMachine};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt as _;
 use std::time::Duration;
@@ -252,7 +252,7 @@ fn final_status<F>(
             None => "spec.powerCut no longer asks for a shutdown",
         };
         let result = format!("{why}, so the shutdown is withdrawn. No machine was asked to stop");
-        return Some(facts.draft().ended(reason::WITHDRAWN, &result));
+        return Some(facts.draft().ended_early(EarlyEnd::Withdrawn, &result));
     }
     let back = booted_again(facts, &survey.readings);
     let is_late = facts.status().machines.is_empty()
@@ -281,7 +281,11 @@ fn final_status<F>(
         }
     }
     let result = shorten(&sentences.join(". "), LINE_MAX);
-    Some(facts.draft().ended(reason::SHUTDOWN_INCOMPLETE, &result))
+    Some(
+        facts
+            .draft()
+            .ended_early(EarlyEnd::ShutdownIncomplete, &result),
+    )
 }
 
 /// Returns the machines with a new boot ID, if they show that the cluster has recovered.

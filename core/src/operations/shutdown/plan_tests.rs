@@ -6,8 +6,8 @@ use crate::operations::tests::{SETTINGS, at, machine, snapshot};
 use crate::operations::{CONSENT, Entry, Presence, entry};
 use crate::talos::calls::{Cause, Order, Power, Stage};
 use ichor_crds::{
-    Approval, MachineOperationPhase, OperationKind, OperationPhase, TalosMachineStatus,
-    TalosOperationStatus,
+    Approval, IgnoredProblem, MachineOperationPhase, OperationKind, OperationPhase,
+    TalosMachineStatus, TalosOperationStatus,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use std::time::Duration;
@@ -588,21 +588,26 @@ fn a_resumed_shutdown_continues_without_machines_that_cannot_be_asked() {
 }
 
 #[test]
-fn only_a_mark_or_the_failure_of_an_earlier_release_gives_a_machine_up() {
-    let earlier = "If you resume the operation, it continues without the machines that still cannot be asked, and they keep running";
-    for (failure, is_given_up) in [(earlier, true), ("another step has failed", false)] {
+fn only_a_mark_gives_a_machine_up() {
+    for (ignored, is_given_up) in [
+        (Some(IgnoredProblem::ShutdownNotSent), true),
+        (Some(IgnoredProblem::RemovedApis), false),
+        (None, false),
+    ] {
         let mut snapshot = new();
         snapshot.machines.pop();
         let mut draft = snapshot.draft();
-        draft.machine("worker-1").message = Some("any text".to_owned());
-        snapshot.operation.status = Some(draft.failed(failure).finish());
+        let entry = draft.machine("worker-1");
+        entry.message = Some("any text".to_owned());
+        entry.ignored_on_resume = ignored;
+        snapshot.operation.status = Some(draft.failed("a step has failed").finish());
         snapshot.operation.status = Some(snapshot.draft().retried().finish());
         let plan = decide(
             &snapshot,
             asked(vec![failed("worker-1", Cause::Rejected)]),
             &SETTINGS,
         );
-        assert_eq!(!matches!(plan, Plan::Report(_)), is_given_up, "{failure}");
+        assert_eq!(!matches!(plan, Plan::Report(_)), is_given_up, "{ignored:?}");
     }
 }
 

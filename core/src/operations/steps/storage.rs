@@ -3,8 +3,7 @@
 //! Unlike a user's health checks, these checks tolerate problems that existed before the rollout,
 //! because some Ceph warnings never clear [storage-no-worse].
 //!
-//! The description of a [`Problem`] is also its key in `status.storageBaseline`. Released versions
-//! have stored these keys, so they cannot be reworded.
+//! Those problems are the rollout's baseline, in `status.knownStorageProblems`.
 
 use super::check::Check;
 use crate::common::text::{LINE_MAX, listed, shorten};
@@ -13,7 +12,8 @@ use ichor_crds::conditions::machine::HEALTH_CHECK_FAILED;
 use ichor_crds::conditions::reclaim::KUBERNETES_UNAVAILABLE;
 use ichor_crds::text::bounded;
 use ichor_crds::{
-    Acceptance, HealthCheck, MachineOperationPhase, TalosClusterSpec, TalosOperationStatus,
+    Acceptance, HealthCheck, MachineOperationPhase, StorageProblem, TalosClusterSpec,
+    TalosOperationStatus,
 };
 use k8s_openapi::jiff::Timestamp;
 use serde_json::Value;
@@ -23,7 +23,7 @@ use std::fmt;
 /// Maximum number of storage problems that one reading of a cluster returns.
 pub const PROBLEMS_MAX: usize = 1024;
 
-/// Maximum length of the description of one problem.
+/// Maximum length of the description of one problem, and of its stored parts.
 const PROBLEM_LENGTH_MAX: usize = 512;
 
 /// The part of a wait's message that is reserved for the remedy, so that a long list of problems
@@ -44,22 +44,29 @@ const LINGERING_WARNINGS: [&str; 6] = [
 const LONGHORN: (&str, &str) = ("longhorn.io/v1beta2", "Volume");
 const CEPH: (&str, &str) = ("ceph.rook.io/v1", "CephCluster");
 
-/// A problem of one storage object. It displays as its key in `status.storageBaseline`.
+/// A problem of one storage object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problem {
-    /// Names the object and its problem, without the count.
-    name: String,
-    /// The Ceph health code, such as `OSD_DOWN`.
-    code: Option<String>,
-    /// The number of affected parts, if Ceph reports one.
-    count: Option<u64>,
+    /// The problem as a baseline stores it.
+    record: StorageProblem,
+    /// The words that follow the object's name in a message.
+    text: String,
+    /// Whether the reason in `record` is a Ceph health code, such as `OSD_DOWN`.
+    has_health_code: bool,
+}
+
+impl Problem {
+    fn health_code(&self) -> Option<&str> {
+        self.has_health_code.then_some(self.record.reason.as_str())
+    }
 }
 
 impl fmt::Display for Problem {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let text = match self.count {
-            Some(count) => format!("{} ({count})", self.name),
-            None => self.name.clone(),
+        let name = format!("{} {}", self.record.object, self.text);
+        let text = match self.record.count {
+            Some(count) => format!("{name} ({count})"),
+            None => name,
         };
         formatter.write_str(&bounded(&text, PROBLEM_LENGTH_MAX))
     }
@@ -73,10 +80,14 @@ pub fn is_awaited(cluster: &TalosClusterSpec) -> bool {
 /// Returns the baseline for a rollout that has none yet. `drains` says whether its next batch drains
 /// a running machine.
 ///
-/// A rollout may have rebooted machines without a baseline, for example under an earlier release of
-/// Ichor. It may then have caused the current problems itself, so none is tolerated. That does not
+/// A rollout may have rebooted machines without a baseline, for example while the storage could not
+/// be read. It may then have caused the current problems itself, so none is tolerated. That does not
 /// apply to a batch without a drain, which may be the repair that the storage needs.
-pub fn baseline(status: &TalosOperationStatus, problems: &[Problem], drains: bool) -> Vec<String> {
+pub fn baseline(
+    status: &TalosOperationStatus,
+    problems: &[Problem],
+    drains: bool,
+) -> Vec<StorageProblem> {
     let has_rebooted = status
         .machines
         .iter()
@@ -84,10 +95,17 @@ pub fn baseline(status: &TalosOperationStatus, problems: &[Problem], drains: boo
     if has_rebooted && drains {
         return Vec::new();
     }
-    describe(problems)
+    records(problems)
 }
 
-/// Returns the descriptions of problems, which are also the entries of a baseline.
+fn records(problems: &[Problem]) -> Vec<StorageProblem> {
+    problems
+        .iter()
+        .map(|problem| problem.record.clone())
+        .collect()
+}
+
+/// Returns the descriptions of problems.
 pub fn describe(problems: &[Problem]) -> Vec<String> {
     problems.iter().map(Problem::to_string).collect()
 }
@@ -99,6 +117,8 @@ pub struct Preset {
     pub objects: (&'static str, &'static str),
     /// The CEL expression, which is true for a healthy object.
     expression: &'static str,
+    /// The name of the problem in a baseline. It is stored, so it must not change.
+    reason: &'static str,
     /// The text that follows the object's name if the expression is not true.
     problem: &'static str,
     /// JSON pointer to a map in the object. Each key of the map is reported as a separate problem.
@@ -110,11 +130,13 @@ pub struct Preset {
 const fn preset(
     objects: (&'static str, &'static str),
     expression: &'static str,
+    reason: &'static str,
     problem: &'static str,
 ) -> Preset {
     Preset {
         objects,
         expression,
+        reason,
         problem,
         causes_pointer: None,
         checked_at_pointer: None,
@@ -127,11 +149,13 @@ pub const PRESETS: [Preset; 5] = [
     preset(
         LONGHORN,
         r#"!has(object.status) || object.status.state != "attached" || object.status.robustness == "healthy""#,
+        "NotHealthy",
         "is not healthy",
     ),
     preset(
         LONGHORN,
         r#"!has(object.status) || object.status.robustness != "faulted""#,
+        "Faulted",
         "is faulted",
     ),
     Preset {
@@ -140,12 +164,14 @@ pub const PRESETS: [Preset; 5] = [
         ..preset(
             CEPH,
             r#"object.status.ceph.health == "HEALTH_OK""#,
+            "NotHealthy",
             "is not healthy",
         )
     },
     preset(
         CEPH,
         r#"object.status.ceph.health != "HEALTH_ERR""#,
+        "Error",
         "has an error, or no status",
     ),
     // Rook keeps these PodDisruptionBudgets until all placement groups are clean. No Ceph warning
@@ -153,6 +179,7 @@ pub const PRESETS: [Preset; 5] = [
     preset(
         ("policy/v1", "PodDisruptionBudget"),
         r#"!object.metadata.name.startsWith("rook-ceph-osd-")"#,
+        "Recovering",
         "shows that Ceph recovers",
     ),
 ];
@@ -187,10 +214,14 @@ impl Preset {
         let name = ["/metadata/namespace", "/metadata/name"]
             .map(|pointer| text(pointer).unwrap_or_default())
             .join("/");
-        let problem = |text: &str| Problem {
-            name: bounded(&format!("{kind} {name} {text}"), PROBLEM_LENGTH_MAX),
-            code: None,
-            count: None,
+        let problem = |reason: &str, text: &str| Problem {
+            record: StorageProblem {
+                object: bounded(&format!("{kind} {name}"), PROBLEM_LENGTH_MAX),
+                reason: bounded(reason, PROBLEM_LENGTH_MAX),
+                count: None,
+            },
+            text: text.to_owned(),
+            has_health_code: false,
         };
         let checked_at = self
             .checked_at_pointer
@@ -200,7 +231,10 @@ impl Preset {
             && let Some(returned_at) = returned_at
             && checked_at <= returned_at
         {
-            return vec![problem("was not checked since the last machine returned")];
+            return vec![problem(
+                "NotChecked",
+                "was not checked since the last machine returned",
+            )];
         }
         if check.problem(object).is_none() {
             return Vec::new();
@@ -214,14 +248,15 @@ impl Preset {
             .into_iter()
             .flatten()
             .filter(|(name, _)| is_health_code(name))
-            .map(|(code, details)| Problem {
-                code: Some(bounded(code, PROBLEM_LENGTH_MAX)),
-                count: leading_count(details),
-                ..problem(&format!("reports {code}"))
+            .map(|(code, details)| {
+                let mut warning = problem(code, &format!("reports {code}"));
+                warning.record.count = leading_count(details);
+                warning.has_health_code = true;
+                warning
             })
             .collect();
         if problems.is_empty() {
-            return vec![problem(self.problem)];
+            return vec![problem(self.reason, self.problem)];
         }
         problems
     }
@@ -234,31 +269,21 @@ fn is_health_code(name: &str) -> bool {
 }
 
 /// Returns the number at the start of a Ceph message, such as the 4 in `4 osds down`.
-fn leading_count(details: &Value) -> Option<u64> {
+fn leading_count(details: &Value) -> Option<i64> {
     let mut parts = details["message"].as_str()?.split([' ', '/']);
     parts.next()?.parse().ok()
 }
 
-/// Decodes a stored entry of a baseline, such as `… reports OSD_DOWN (4)`, into the name of its
-/// problem and its count, if it has a count.
-fn decode_entry(entry: &str) -> (&str, Option<u64>) {
-    let split = || {
-        let (name, count) = entry.strip_suffix(')')?.rsplit_once(" (")?;
-        Some((name, Some(count.parse().ok()?)))
-    };
-    split().unwrap_or((entry, None))
-}
-
-/// Whether a problem existed before the rollout, and its count has not grown. Earlier releases of
-/// Ichor stored no count, and such a baseline entry matches any count.
-fn is_in_baseline(baseline: &[String], problem: &Problem) -> bool {
-    baseline
-        .iter()
-        .map(|known| decode_entry(known))
-        .any(|(known, limit)| {
-            known == problem.name
-                && limit.is_none_or(|limit| problem.count.is_some_and(|count| count <= limit))
-        })
+/// Whether a problem existed before the rollout, and its count has not grown. A known problem
+/// without a count matches any count.
+fn is_in_baseline(baseline: &[StorageProblem], problem: &StorageProblem) -> bool {
+    baseline.iter().any(|known| {
+        known.object == problem.object
+            && known.reason == problem.reason
+            && known
+                .count
+                .is_none_or(|limit| problem.count.is_some_and(|count| count <= limit))
+    })
 }
 
 /// Returns the time at which the most recent machine of a rollout completed its steps, and so was
@@ -278,7 +303,7 @@ pub fn returned_at(status: &TalosOperationStatus) -> Option<Timestamp> {
 /// `found` has the current problems, or the reason why they could not be read. The rollout also
 /// waits in that second case.
 pub fn wait_if_worse(
-    baseline: &[String],
+    baseline: &[StorageProblem],
     found: Result<Vec<Problem>, String>,
     accepted: &BTreeSet<&Acceptance>,
 ) -> Option<Wait> {
@@ -292,15 +317,15 @@ pub fn wait_if_worse(
     let (why, suggestion) = match found {
         Ok(mut problems) => {
             problems.retain(|problem| {
-                !is_in_baseline(baseline, problem)
-                    && !problem.code.as_deref().is_some_and(is_excused)
+                !is_in_baseline(baseline, &problem.record)
+                    && !problem.health_code().is_some_and(is_excused)
             });
             let first_problem = problems.first()?;
             let why = format!(
                 "storage is worse than before the rollout: {}",
                 listed(&describe(&problems))
             );
-            (why, first_problem.code.as_deref().map(acceptance))
+            (why, first_problem.health_code().map(acceptance))
         }
         Err(why) => (
             format!("the state of the storage is not known: {why}"),
@@ -385,18 +410,48 @@ mod tests {
     }
 
     #[test]
+    fn a_migrated_baseline_tolerates_the_problems_that_it_describes() {
+        let ceph =
+            |health: &str, details: Value| json!({"ceph": {"health": health, "details": details}});
+        let volume = json!({"state": "attached", "robustness": "faulted"});
+        let down = json!({"OSD_DOWN": {"message": "2 osds down"}, "MON_DISK_LOW": {}});
+        let budget = json!({"metadata": {"namespace": "ns", "name": "rook-ceph-osd-a"}});
+        let [.., recovery] = &PRESETS;
+        let found = [
+            problems("Volume", &volume, None),
+            problems("CephCluster", &ceph("HEALTH_ERR", json!({})), None),
+            problems("CephCluster", &ceph("HEALTH_WARN", down), None),
+            recovery.problems(
+                &Check::new(&recovery.check()).expect("a valid check"),
+                &budget,
+                None,
+            ),
+        ]
+        .concat();
+        assert_eq!(found.len(), 7, "{found:?}");
+        let operation = json!({
+            "metadata": {}, "status": {"storageBaseline": describe(&found)},
+            "spec": {"clusterRef": {"name": "prod"}, "kind": "reboot", "rollingReboot": {}},
+        });
+        let operation: ichor_crds::TalosOperation =
+            serde_json::from_value(operation).expect("an operation");
+        let status = operation.status.expect("a status");
+        assert_eq!(status.known_storage_problems, Some(records(&found)));
+    }
+
+    #[test]
     fn a_warning_that_has_grown_is_worse() {
         let down = |message: &str| {
             let ceph =
                 json!({"health": "HEALTH_WARN", "details": {"OSD_DOWN": {"message": message}}});
             problems("CephCluster", &json!({"ceph": ceph}), None)
         };
-        let without_count = vec!["CephCluster ns/x reports OSD_DOWN".to_owned()];
+        let without_count = records(&down("some osds down"));
         for (baseline, now, waits) in [
-            (describe(&down("1 osds down")), "4 osds down", true),
-            (describe(&down("1 osds down")), "1 osds down", false),
-            (describe(&down("10 osds down")), "9 osds down", false),
-            (describe(&down("1 osds down")), "some osds down", true),
+            (records(&down("1 osds down")), "4 osds down", true),
+            (records(&down("1 osds down")), "1 osds down", false),
+            (records(&down("10 osds down")), "9 osds down", false),
+            (records(&down("1 osds down")), "some osds down", true),
             (without_count, "4 osds down", false),
         ] {
             assert_eq!(
@@ -411,7 +466,7 @@ mod tests {
     fn a_rollout_waits_for_a_fresh_status_of_ceph_without_new_warnings() {
         let ceph = |health: &str, details: Value, checked: &str| json!({"ceph": {"health": health, "details": details, "lastChecked": format!("2026-01-01T00:{checked}:00Z")}});
         let old = json!({"MON_DISK_LOW": {}});
-        let baseline = describe(&problems(
+        let baseline = records(&problems(
             "CephCluster",
             &ceph("HEALTH_WARN", old.clone(), "00"),
             None,

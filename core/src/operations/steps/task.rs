@@ -306,5 +306,6 @@ pub(crate) fn record(entry: &mut MachineOperationStatus, request: &str, now: Tim
     entry.recorded_at = Some(now);
     entry.accepted_at = None;
     entry.stopped_at = None;
+    entry.returned_unhealthy = false;
     entry.message = None;
 }

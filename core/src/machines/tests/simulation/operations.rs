@@ -379,7 +379,7 @@ pub fn completed_power_off(
     let operation = json!({
         "metadata": {"name": "off"},
         "spec": {"clusterRef": {"name": "prod"}, "kind": "powerOff", "node": {"name": name, "machine": name}},
-        "status": {"phase": "Completed", "machines": [{"name": name, "phase": "Stopped", "bootID": boot, "startedAt": began_at, "warned": true}]},
+        "status": {"phase": "Completed", "machines": [{"name": name, "phase": "Stopped", "bootID": boot, "startedAt": began_at, "offOnPurpose": true}]},
     });
     serde_json::from_value(operation).expect("an operation")
 }

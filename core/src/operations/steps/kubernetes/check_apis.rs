@@ -7,7 +7,6 @@ use crate::MachineExt as _;
 use crate::cluster::etcd::Etcd;
 use crate::common::text::listed;
 use crate::common::version::Minor;
-use crate::operations::entry_flag;
 use crate::operations::steps::action::Decision;
 use crate::operations::steps::declaration::{Declaration, Purpose};
 use crate::operations::steps::error::{ReadResult, StepError};
@@ -16,6 +15,7 @@ use crate::operations::steps::rules::PlainStep;
 use crate::operations::steps::task::{State, Task};
 use crate::talos::halt::Halt;
 use async_trait::async_trait;
+use ichor_crds::IgnoredProblem;
 use ichor_crds::conditions::operation::UPGRADING;
 use ichor_crds::conditions::reclaim::NOT_READY;
 
@@ -81,7 +81,8 @@ impl PlainStep for CheckApis {
         // The step fails only once, and a resume accepts the warning. An API server reports the use
         // of a deprecated API until it restarts, so a second check could not tell whether the user
         // has updated the client.
-        if removed.is_empty() || entry_flag::has_reported_removed_apis(&task.entry) {
+        let is_ignored = task.entry.ignored_on_resume == Some(IgnoredProblem::RemovedApis);
+        if removed.is_empty() || is_ignored {
             return Ok(task.finished(None).into());
         }
         let why = format!(
@@ -90,7 +91,7 @@ impl PlainStep for CheckApis {
             listed(&removed)
         );
         let mut progress = task.in_progress(State::Halted(Halt::Fail(why)));
-        entry_flag::note_removed_apis(&mut progress.entry);
+        progress.entry.ignored_on_resume = Some(IgnoredProblem::RemovedApis);
         Ok(progress.into())
     }
 }

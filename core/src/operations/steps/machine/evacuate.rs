@@ -10,7 +10,6 @@ use crate::cluster::volumes::objects::LonghornNode;
 use crate::cluster::volumes::{Fate, Impact, Wipe};
 use crate::common::text::listed;
 use crate::common::time::in_words;
-use crate::operations::entry_flag;
 use crate::operations::steps::action::{Action, Decision};
 use crate::operations::steps::declaration::{Declaration, Purpose};
 use crate::operations::steps::error::{ReadResult, StepError};
@@ -20,8 +19,8 @@ use crate::operations::steps::task::{Progress, State, Task};
 use crate::operations::steps::{Step, volumes};
 use crate::talos::halt::Halt;
 use async_trait::async_trait;
-use ichor_crds::NodeAddress;
 use ichor_crds::conditions::operation::EVACUATING;
+use ichor_crds::{IgnoredProblem, NodeAddress};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 pub(in crate::operations::steps) struct Evacuate;
@@ -136,15 +135,19 @@ impl PlainStep for Evacuate {
 
 /// Returns what becomes of the machine's disks, which determines the data that the wipe destroys.
 fn disk_fate(task: &Task) -> Fate {
-    // The step has failed because the replicas could not be moved, and the user has resumed the
-    // operation. The wipe now goes ahead without moving them.
-    if entry_flag::abandons_replicas(&task.entry) {
+    if abandons_replicas(task) {
         Fate::Abrupt
     } else if task.steps.contains(&Step::DeleteMachine) {
         Fate::Removed
     } else {
         Fate::Reset
     }
+}
+
+/// Whether the step has failed because the replicas could not be moved, and the user has resumed
+/// the operation. The wipe now goes ahead without moving them, which may destroy their data.
+fn abandons_replicas(task: &Task) -> bool {
+    task.entry.ignored_on_resume == Some(IgnoredProblem::UnmovedReplicas)
 }
 
 /// Records the impact of the wipe, and waits for the user's confirmation and for Longhorn.
@@ -162,7 +165,7 @@ fn await_evacuation<F>(task: &Task, impact: Option<&Impact>, is_schedulable: boo
         Some(impact) if !impact.moved.is_empty() => {
             format!("Longhorn moves the replicas of {}", listed(&impact.moved))
         }
-        None if is_request_recorded && !entry_flag::abandons_replicas(&task.entry) => {
+        None if is_request_recorded && !abandons_replicas(&task) => {
             "Kubernetes does not say where the replicas are".to_owned()
         }
         Some(_) | None => {
@@ -188,7 +191,7 @@ fn await_evacuation<F>(task: &Task, impact: Option<&Impact>, is_schedulable: boo
             progress.entry.started_at = Some(Time(task.now));
         }
     } else if task.waited >= task.limits.overdue {
-        entry_flag::abandon_replicas(&mut progress.entry);
+        progress.entry.ignored_on_resume = Some(IgnoredProblem::UnmovedReplicas);
         progress.state = State::Halted(Halt::Fail(format!(
             "no replica was rebuilt for {}: {text}. Make room in Longhorn, and start another operation. A resume goes on without moving them",
             in_words(task.limits.overdue)

@@ -3,7 +3,6 @@
 use super::stop::{require_stoppable, required_boot_id};
 use crate::cluster::etcd::Etcd;
 use crate::machines::staged_warning;
-use crate::operations::entry_flag;
 use crate::operations::steps::Step;
 use crate::operations::steps::action::Decision;
 use crate::operations::steps::declaration::{Declaration, Purpose};
@@ -139,6 +138,6 @@ impl CallingStep for PowerOff {
 fn finish_powered_off<F>(task: &Task) -> Progress<F> {
     let note = staged_warning(&task.machine).map(|warning| format!("But {warning}"));
     let mut progress = task.finished(note.as_deref());
-    entry_flag::let_rollouts_skip(&mut progress.entry);
+    progress.entry.off_on_purpose = true;
     progress
 }

@@ -43,7 +43,9 @@ pub(super) fn resume_after_reboot<F>(
 pub(super) fn await_health<F>(task: &Task, problem: &str) -> Result<Progress<F>, StepError> {
     if task.entry.was_healthy != Some(true) {
         let note = format!("It was not healthy right after its reboot: {problem}");
-        return Ok(task.continue_after(Step::Reboot.id(), Some(&note)));
+        let mut progress = task.continue_after(Step::Reboot.id(), Some(&note));
+        progress.entry.returned_unhealthy = true;
+        return Ok(progress);
     }
     if task.waited >= task.limits.overdue {
         return Err(StepError::Fail(format!(

@@ -3,7 +3,9 @@
 use crate::cluster::volumes::Impact;
 use crate::config::image::Upgrade;
 use crate::operations::steps::tests::{Fake, decided, made, outcome, succeeded, task};
-use crate::operations::steps::{Action, Presence, Step, Task, UpgradeGoal, record, volumes};
+use crate::operations::steps::{
+    Action, Change, Presence, Step, Task, UpgradeGoal, record, volumes,
+};
 use crate::operations::tests::{LIMITS, at};
 use crate::talos::calls::{Cause, ReadFailure, Stage};
 use ichor_crds::VolumeCheck;
@@ -440,5 +442,36 @@ fn a_machine_stops_only_after_the_verdict_on_its_change() {
             (Step::Reset, false),
         ];
         assert_eq!(requests.map(waits), want, "{what}");
+    }
+}
+
+#[test]
+fn an_unhealthy_return_is_recorded_until_the_next_call() {
+    let mut task = recorded(Step::Reboot, "Reboot", SOON);
+    task.entry.was_healthy = Some(false);
+    let progress = super::returned::await_health::<()>(&task, "why");
+    let mut entry = progress.expect("a progress").entry;
+    assert!(entry.returned_unhealthy);
+    record(&mut entry, "Reboot", Time(at(100)));
+    assert!(!entry.returned_unhealthy);
+}
+
+#[test]
+fn a_machine_that_stays_cordoned_has_not_returned_healthy() {
+    for (was_unhealthy, change, want) in [
+        (false, Change::Done, false),
+        (true, Change::Done, true),
+        (false, Change::Left("why".to_owned()), true),
+        // The step only waits.
+        (false, Change::Unavailable("why".to_owned()), false),
+    ] {
+        let mut task = task(Step::Uncordon);
+        task.steps.insert(0, Step::Reboot);
+        task.entry.returned_unhealthy = was_unhealthy;
+        let Action::Uncordon(then) = decided::<()>(&task, &Fake::new()) else {
+            panic!("the step does not uncordon");
+        };
+        let entry = then(&task, change.clone()).entry;
+        assert_eq!(entry.returned_unhealthy, want, "{was_unhealthy} {change:?}");
     }
 }

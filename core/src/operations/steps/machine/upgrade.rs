@@ -217,8 +217,7 @@ impl Software {
     /// Goes back to the step `PullImage` if the machine has pulled another image than it needs now,
     /// and has not installed it yet. Returns `None` otherwise.
     ///
-    /// The images differ if the specs have changed since the pull, or if an earlier release of
-    /// Ichor has chosen the pulled image.
+    /// The images differ, for example, if the specs have changed since the pull.
     pub(super) fn back_to_pull_if_outdated<F>(
         &self,
         task: &Task,

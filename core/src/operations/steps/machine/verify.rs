@@ -2,7 +2,6 @@
 
 use super::upgrade::Software;
 use crate::config::image::{EMPTY_SCHEMATIC, Installer, Upgrade};
-use crate::operations::entry_flag;
 use crate::operations::steps::Step;
 use crate::operations::steps::action::{Action, Change, Decision};
 use crate::operations::steps::declaration::{Declaration, Lock, Purpose};
@@ -12,8 +11,8 @@ use crate::operations::steps::rules::PlainStep;
 use crate::operations::steps::task::{Progress, State, Task};
 use crate::talos::halt::Halt;
 use async_trait::async_trait;
-use ichor_crds::MachineOperationStatus;
 use ichor_crds::conditions::operation::UPGRADING;
+use ichor_crds::{IgnoredProblem, MachineOperationStatus};
 
 pub(in crate::operations::steps) struct Verify;
 
@@ -72,11 +71,11 @@ fn fail_for_missing_arguments<F>(task: &Task, missing: &str, uncordon: &Change) 
         Upgrade::GRUB_ARGUMENTS_ADVICE
     );
     let mut progress = fail_and_start_over(task, why);
-    let has_warned_before = entry_flag::has_lacked_kernel_arguments(&progress.entry);
-    entry_flag::note_missing_kernel_arguments(&mut progress.entry);
+    let problem = Some(IgnoredProblem::MissingKernelArguments);
+    progress.entry.ignored_on_resume = problem;
     // If a second installation has not helped, stop expecting the arguments. Otherwise, every
     // resume would install the image again.
-    if has_warned_before {
+    if task.entry.ignored_on_resume == problem {
         progress.entry.kernel_arguments.clear();
     }
     if *uncordon == Change::Done {

@@ -71,8 +71,7 @@ pub(super) fn leaves_in_reset(task: &Task, etcd: &Etcd) -> bool {
 ///
 /// Replicas on other machines may have failed since the first check, in the step `Evacuate`.
 pub(in crate::operations::steps) enum VolumeRecheck {
-    /// There was no first check to repeat: the machine has no Node or is gone, or an earlier
-    /// release of Ichor has started the task.
+    /// There was no first check to repeat, for example because the machine has no Node or is gone.
     NotDue,
     /// What the wipe would destroy now; `None` if the volumes cannot be listed.
     Made(Option<Impact>),

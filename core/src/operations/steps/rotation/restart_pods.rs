@@ -6,7 +6,6 @@
 use super::started_at;
 use crate::common::text::listed;
 use crate::common::time::in_words;
-use crate::operations::entry_flag;
 use crate::operations::steps::action::{Action, Decision};
 use crate::operations::steps::declaration::{Declaration, Purpose};
 use crate::operations::steps::error::{ReadResult, StepError};
@@ -16,7 +15,7 @@ use crate::operations::steps::task::{Progress, State, Task};
 use crate::talos::halt::Halt;
 use async_trait::async_trait;
 use ichor_crds::conditions::operation::ROTATING;
-use ichor_crds::{CaRotation, ClusterCa, RotationPass};
+use ichor_crds::{CaRotation, ClusterCa, IgnoredProblem, RotationPass};
 use k8s_openapi::jiff::Timestamp;
 
 /// Restarts kube-proxy, the pod network and the cluster's DNS.
@@ -104,7 +103,8 @@ fn restart_workloads<F: Proof>(
 ) -> Action<F> {
     let mut workloads = network.workloads;
     let mut unfinished = None;
-    let is_resumed_after_failure = entry_flag::skips_wait_for_pods(&task.entry);
+    let is_resumed_after_failure =
+        task.entry.ignored_on_resume == Some(IgnoredProblem::PodsNotRestarted);
     if !is_resumed_after_failure {
         if !network.outdated_namespaces.is_empty() {
             let namespaces = listed(&network.outdated_namespaces);
@@ -146,6 +146,6 @@ fn wait_or_fail<F>(task: &Task, why: &str) -> Progress<F> {
         "after {}, {why}. Repair that, or resume the operation: it then restarts the Pods again, and waits for none",
         in_words(task.limits.overdue)
     )));
-    entry_flag::skip_wait_for_pods(&mut progress.entry);
+    progress.entry.ignored_on_resume = Some(IgnoredProblem::PodsNotRestarted);
     progress
 }

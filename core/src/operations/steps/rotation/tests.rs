@@ -149,7 +149,7 @@ fn workloads_restart_one_at_a_time_and_pods_that_never_restart_need_a_person() {
         (110, true, old_ca, "proxy flannel", "done"),
     ] {
         let mut task = task_at(Step::RestartPods(RestartPods { rotation: rotation() }), "none", now);
-        task.entry.warned = is_resumed.then_some(true);
+        task.entry.ignored_on_resume = is_resumed.then_some(ichor_crds::IgnoredProblem::PodsNotRestarted);
         let action = decided(&task, &Fake { pods, ..at_pass(Kubernetes, Issue) });
         let mut names = Vec::new();
         if let Action::RestartWorkloads { workloads, .. } = &action {
@@ -158,7 +158,7 @@ fn workloads_restart_one_at_a_time_and_pods_that_never_restart_need_a_person() {
         assert_eq!(names.join(" "), restarted, "{want}");
         let progress = succeeded(&task, action);
         assert!(outcome(&progress).starts_with(want), "{progress:?}");
-        assert_eq!(progress.entry.warned.is_some(), is_resumed || want == "fails");
+        assert_eq!(progress.entry.ignored_on_resume.is_some(), is_resumed || want == "fails");
     }
 }
 
