@@ -709,6 +709,9 @@ spec:
                     format: date-time
                     type: string
                 type: object
+              cniHandoverAllowed:
+                description: If false, spec.cni.handover automatic starts nothing until you set it again.
+                type: boolean
               conditions:
                 description: >-
                   Conditions. "Ready" is true while Ichor can manage the cluster, and "Healthy"
@@ -773,6 +776,60 @@ spec:
                   cluster. Rollouts process this machine last.
                 maxLength: 253
                 type: string
+              deadEtcdMembers:
+                description: Members of etcd without an approved machine or a ready Node.
+                properties:
+                  listedBy:
+                    description: Address of a control plane whose etcd works.
+                    maxLength: 64
+                    type: string
+                  members:
+                    description: Dead members, sorted by ID.
+                    items:
+                      description: A dead member of etcd.
+                      properties:
+                        address:
+                          description: Peer address.
+                          maxLength: 64
+                          type: string
+                        addressTakenBy:
+                          description: Approved machine that has this address now.
+                          maxLength: 253
+                          type: string
+                        id:
+                          description: ID, as talosctl prints it.
+                          maxLength: 32
+                          type: string
+                        learner:
+                          description: Whether the member is a learner.
+                          type: boolean
+                        name:
+                          description: Host name.
+                          maxLength: 253
+                          type: string
+                      required:
+                      - id
+                      - name
+                      type: object
+                    maxItems: 16
+                    type: array
+                  voters:
+                    description: Number of all voting members.
+                    format: int32
+                    minimum: 0.0
+                    type: integer
+                required:
+                - listedBy
+                - members
+                - voters
+                type: object
+              diskPressureNodes:
+                description: Nodes that are short of disk space.
+                items:
+                  maxLength: 253
+                  type: string
+                maxItems: 32
+                type: array
               endpointVIP:
                 description: >-
                   Virtual IP address of the cluster's endpoint. Ichor remembers the address even
@@ -832,6 +889,25 @@ spec:
                 - sizeBytes
                 - usedBytes
                 type: object
+              etcdWipe:
+                description: Set from a restore's wipe of etcd until etcd runs again.
+                properties:
+                  restoreDeleted:
+                    description: Whether the restore was deleted. If so, restore again.
+                    type: boolean
+                  wipedAt:
+                    description: Time of the wipe.
+                    format: date-time
+                    type: string
+                required:
+                - wipedAt
+                type: object
+              format:
+                description: >-
+                  Format of this status, which is 1. Ichor migrates a status without this field
+                  when it reads it.
+                format: int32
+                type: integer
               healthyMachines:
                 description: Number of healthy machines out of all approved machines, such as 2/3.
                 maxLength: 32
@@ -886,6 +962,25 @@ spec:
                 description: Number of machines that wait for approval.
                 format: int32
                 type: integer
+              pruneGuard:
+                description: >-
+                  Keeps the settings of machines if all patches and TalosStorages are deleted at
+                  once.
+                properties:
+                  prunedAt:
+                    description: Time when Ichor found all of them deleted.
+                    format: date-time
+                    type: string
+                  scope:
+                    description: "Objects that count: Git (from Flux or Argo CD), Applied (from kubectl apply) or All."
+                    enum:
+                    - Git
+                    - Applied
+                    - All
+                    type: string
+                required:
+                - scope
+                type: object
               readyMachines:
                 description: Number of approved machines that are ready.
                 format: int32
@@ -1010,6 +1105,9 @@ spec:
                   type: object
                 maxItems: 8
                 type: array
+              upsLacksRuntime:
+                description: Whether the UPS reports a runtime of 0 on mains, which Ichor then ignores.
+                type: boolean
             type: object
         required:
         - spec

@@ -422,7 +422,7 @@ spec:
                 maxLength: 64
                 type: string
               clusterSettings:
-                description: "For a control plane: the cluster endpoint and the pod network in its configuration. A new machine gets different values only if the TalosCluster's spec.accept lists them. Further entries are hashes of the settings for the encryption of Secrets and for token issuers, which a new control plane must match."
+                description: "For a control plane: the cluster endpoint and the pod network in its configuration. A new machine gets different values only if the TalosCluster's spec.accept lists them."
                 items:
                   description: A setting with the new value that Ichor may send to machines.
                   properties:
@@ -499,6 +499,49 @@ spec:
                 description: Hash of the configuration that Ichor renders from your objects.
                 maxLength: 128
                 type: string
+              controllerWarning:
+                description: Fault of Talos's controllers for which no change is blamed.
+                properties:
+                  message:
+                    description: Explanation.
+                    maxLength: 4096
+                    type: string
+                  reason:
+                    description: Kind of the fault.
+                    enum:
+                    - BreaksNextBoot
+                    - SettingNotApplied
+                    - LogNotRead
+                    type: string
+                required:
+                - message
+                - reason
+                type: object
+              encryption:
+                description: "For a control plane: settings that a new control plane must match."
+                properties:
+                  identity:
+                    description: Whether the API server also reads unencrypted objects.
+                    type: boolean
+                  issuers:
+                    description: Hash of the issuers of service account tokens, unless they are the default.
+                    maxLength: 64
+                    type: string
+                  keys:
+                    description: Hashes of the encryption keys, in their order.
+                    items:
+                      maxLength: 64
+                      type: string
+                    maxItems: 1024
+                    type: array
+                  resources:
+                    description: Encrypted resources.
+                    items:
+                      maxLength: 512
+                      type: string
+                    maxItems: 1024
+                    type: array
+                type: object
               etcd:
                 description: >-
                   Database of the etcd member of a control plane. The sizes are rounded to 1/64
@@ -539,6 +582,49 @@ spec:
                 - sizeBytes
                 - usedBytes
                 type: object
+              failedChange:
+                description: Outcome of a failed change, until the machine has stayed healthy.
+                properties:
+                  message:
+                    description: What has failed, and how.
+                    maxLength: 4096
+                    type: string
+                  patches:
+                    description: Patches that still have a part of the change.
+                    items:
+                      maxLength: 253
+                      type: string
+                    maxItems: 32
+                    type: array
+                  verdict:
+                    description: >-
+                      Undone, Unhealthy and Lost keep the change from all other machines. The other
+                      values do not.
+                    enum:
+                    - Undone
+                    - Unhealthy
+                    - Lost
+                    - Corrected
+                    - CorrectedInPart
+                    - Accepted
+                    - Retrying
+                    type: string
+                required:
+                - verdict
+                type: object
+              failedControllers:
+                description: Controllers of Talos that a change has broken.
+                items:
+                  maxLength: 128
+                  type: string
+                maxItems: 64
+                type: array
+              format:
+                description: >-
+                  Format of this status, which is 1. Ichor migrates a status without this field
+                  when it reads it.
+                format: int32
+                type: integer
               hardware:
                 description: >-
                   Board, disks and network links that discovery found, to check before you
@@ -706,6 +792,29 @@ spec:
               hasEtcdPartition:
                 description: "For a control plane: whether etcd has a partition of its own. If so, a restore of etcd wipes only that partition."
                 type: boolean
+              health:
+                description: Health at the last reading, whatever change is pending.
+                properties:
+                  problem:
+                    description: Why the machine is not healthy.
+                    maxLength: 4096
+                    type: string
+                  since:
+                    description: Time when the machine became healthy, or stopped being healthy.
+                    format: date-time
+                    type: string
+                  state:
+                    description: Result of the last health check.
+                    enum:
+                    - Healthy
+                    - Unhealthy
+                    - Unreachable
+                    - NotRunning
+                    type: string
+                required:
+                - since
+                - state
+                type: object
               ignoresRoles:
                 description: >-
                   Whether the Talos API of the machine gives every role all permissions. Talos
@@ -754,6 +863,20 @@ spec:
                     maxLength: 640
                     type: string
                 type: object
+              inherited:
+                description: Waits that began before Ichor was upgraded.
+                properties:
+                  change:
+                    description: Whether a person must continue after a failure of the last change.
+                    type: boolean
+                  effects:
+                    description: Reboots and wipes that the pending change needs until you edit it.
+                    enum:
+                    - WorstCase
+                    - WipeForEphemeral
+                    - RebootForFeatures
+                    type: string
+                type: object
               installation:
                 description: >-
                   Last installation of Talos during an upgrade. Ichor never installs twice
@@ -784,10 +907,14 @@ spec:
                 required:
                 - image
                 type: object
+              installerError:
+                description: Error of an installer that may have written to the disk on this boot.
+                maxLength: 4096
+                type: string
               joinedAt:
                 description: >-
-                  Time when Ichor first saw the machine run in its cluster. Absent if that was
-                  before Ichor 0.3.0.
+                  Time when Ichor first saw the machine run in its cluster. Absent if that time
+                  is not known.
                 format: date-time
                 type: string
               keysHash:
@@ -811,6 +938,16 @@ spec:
                   machine needs an entry in the TalosCluster's spec.accept.
                 format: date-time
                 type: string
+              nameServers:
+                description: Checks of the name servers around a change of them.
+                properties:
+                  lost:
+                    description: Whether the change has silenced all servers.
+                    type: boolean
+                  silentBefore:
+                    description: Whether all servers were already silent before the change.
+                    type: boolean
+                type: object
               networkTry:
                 description: >-
                   Change that Ichor applies in Talos's try mode, so that Talos reverts it unless
@@ -975,7 +1112,7 @@ spec:
                 properties:
                   formerlyUnknown:
                     description: >-
-                      Settings on the machine that an earlier version of Ichor did not know. Ichor
+                      Settings on the machine that Ichor has only learned since it kept them. Ichor
                       removes such a setting only if the TalosCluster's spec.accept allows it. The list
                       is cleared when the machine runs its declared configuration.
                     items:
@@ -1013,20 +1150,13 @@ spec:
                 maxLength: 64
                 type: string
               timeServers:
-                description: >-
-                  Results of the checks of the time servers around a change of the time settings.
-                  Ichor removes this field when the machine has stayed healthy with the change, or
-                  with its correction.
+                description: Checks of the time servers around a change of them.
                 properties:
                   lost:
-                    description: >-
-                      Whether all time servers have stopped responding with the change. The machine
-                      is then unhealthy until one responds.
+                    description: Whether the change has silenced all servers.
                     type: boolean
                   silentBefore:
-                    description: >-
-                      Whether all time servers were silent before the change. Silent servers fail the
-                      change only if this is false.
+                    description: Whether all servers were already silent before the change.
                     type: boolean
                 type: object
               trial:
@@ -1116,6 +1246,10 @@ spec:
                       declare it. If so, Ichor sends the change to no other machine.
                     type: boolean
                 type: object
+              unsafeToReboot:
+                description: Why the machine must not boot its staged change.
+                maxLength: 4096
+                type: string
               virtualAddresses:
                 description: Virtual IP addresses in the configuration that a control plane runs.
                 items:

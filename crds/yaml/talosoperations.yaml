@@ -793,6 +793,12 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              endedEarly:
+                description: Why a completed operation has left work undone.
+                enum:
+                - Withdrawn
+                - ShutdownIncomplete
+                type: string
               failureReason:
                 description: >-
                   Reason why a step of the operation, such as a drain, failed. While it is set,
@@ -829,10 +835,41 @@ spec:
                   type: object
                 maxItems: 256
                 type: array
+              format:
+                description: >-
+                  Format of this status, which is 1. Ichor migrates a status without this field
+                  when it reads it.
+                format: int32
+                type: integer
               fromVersion:
                 description: "For an upgrade: version before the operation."
                 maxLength: 64
                 type: string
+              knownStorageProblems:
+                description: >-
+                  Problems that Longhorn or Rook had before the rollout. It waits only for new or
+                  worse problems.
+                items:
+                  description: A problem of Longhorn or Rook.
+                  properties:
+                    count:
+                      description: Number of affected parts, if known.
+                      format: int64
+                      type: integer
+                    object:
+                      description: KIND NAMESPACE/NAME.
+                      maxLength: 512
+                      type: string
+                    reason:
+                      description: The problem, such as NotHealthy or Ceph's OSD_DOWN.
+                      maxLength: 512
+                      type: string
+                  required:
+                  - object
+                  - reason
+                  type: object
+                maxItems: 1024
+                type: array
               lastRetry:
                 description: Time when a person last requested a retry of a failed step.
                 format: date-time
@@ -896,6 +933,17 @@ spec:
                       description: Hostname of the machine.
                       maxLength: 253
                       type: string
+                    ignoredOnResume:
+                      description: >-
+                        Problem that has stopped the operation, and that a resume ignores. With
+                        UnmovedReplicas, a wipe abandons Longhorn's replicas.
+                      enum:
+                      - UnmovedReplicas
+                      - RemovedAPIs
+                      - MissingKernelArguments
+                      - PodsNotRestarted
+                      - ShutdownNotSent
+                      type: string
                     image:
                       description: "In an upgrade: image that the machine gets."
                       maxLength: 640
@@ -922,6 +970,9 @@ spec:
                         on the STATE partition, so a new identity shows that the machine was wiped.
                       maxLength: 128
                       type: string
+                    offOnPurpose:
+                      description: "After a power-off: whether rollouts may skip the machine."
+                      type: boolean
                     phase:
                       default: Pending
                       description: "Progress on this machine. Pending: not started. InProgress: being worked on, or a step has failed. Stopped: powered off, or unreachable in a shutdown. Held: skipped, for example because of its spec.upgradeHold. Completed: done."
@@ -952,6 +1003,9 @@ spec:
                       format: int32
                       minimum: 1.0
                       type: integer
+                    returnedUnhealthy:
+                      description: Whether the machine was unhealthy after its reboot, or could not be uncordoned.
+                      type: boolean
                     startedAt:
                       description: Start time.
                       format: date-time
@@ -1006,15 +1060,13 @@ spec:
                             asked it to move them. Ichor restores this setting if it calls off the move.
                           type: boolean
                       type: object
-                    warned:
+                    waitedForEtcd:
                       description: >-
-                        Whether the operation has stopped for a problem that it ignores if you resume
-                        it. Such problems are Longhorn replicas that could not be moved before a wipe,
-                        removed Kubernetes APIs that are in use, missing kernel arguments, Pods that have
-                        not restarted after a CA rotation, and a machine that a shutdown cannot reach. In a
-                        power-off, true means instead that rollouts may skip the machine. In an
-                        automatic rolling reboot, true means that this control plane was moved to the end of
-                        status.machines, because etcd could not spare it.
+                        Whether rebootPolicy reboots this control plane last, because etcd could not
+                        spare it.
+                      type: boolean
+                    warned:
+                      description: Replaced by ignoredOnResume, offOnPurpose and waitedForEtcd.
                       type: boolean
                     wasHealthy:
                       description: >-
@@ -1042,6 +1094,16 @@ spec:
                 - ShutDown
                 - Completed
                 type: string
+              rebootOrder:
+                description: "With only one control plane: which machine boots a staged change first."
+                enum:
+                - WorkerFirst
+                - ControlPlaneFirst
+                type: string
+              replacedHostname:
+                description: "For replaceControlPlane: hostname of the old machine."
+                maxLength: 253
+                type: string
               snapshot:
                 description: >-
                   Name of the etcd snapshot that was taken before the upgrade, defragmentation or
@@ -1059,12 +1121,35 @@ spec:
                 format: date-time
                 type: string
               storageBaseline:
-                description: "For a rollout that waits for storage: problems that Longhorn or Rook already had before the rollout. The rollout does not wait for these problems to end. The list is removed when the rollout ends."
+                description: Replaced by knownStorageProblems.
                 items:
                   maxLength: 512
                   type: string
                 maxItems: 1024
                 type: array
+              wait:
+                description: What the operation waits for.
+                properties:
+                  cause:
+                    description: The reason, or a more exact cause.
+                    maxLength: 64
+                    type: string
+                  needsManualAction:
+                    description: Whether only a person can end the wait.
+                    type: boolean
+                  reason:
+                    description: Reason of the condition Waiting.
+                    maxLength: 64
+                    type: string
+                  since:
+                    description: Time when the cause began.
+                    format: date-time
+                    type: string
+                required:
+                - cause
+                - reason
+                - since
+                type: object
             type: object
         required:
         - spec

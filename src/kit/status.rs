@@ -201,7 +201,7 @@ mod tests {
         ] {
             let stored = json!({
                 "metadata": {"name": "a", "uid": uid, "resourceVersion": "1"},
-                "spec": {"identity": {"uuid": "a"}},
+                "spec": {"approval": "Approved", "identity": {"uuid": "a"}},
                 "status": status,
             });
             let stored: TalosMachine = serde_json::from_value(stored).expect("a machine");

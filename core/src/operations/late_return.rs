@@ -94,11 +94,11 @@ mod tests {
     #[test]
     fn only_a_healthy_machine_with_the_new_version_needs_just_a_resume() {
         // Columns: the boot ID, version and health of the machine, and the end of the advice.
-        for (boot, version, is_healthy, want) in [
-            ("boot-2", "v1.14.3", "True", "Resume the operation"),
-            ("boot-2", "v1.14.3", "False", "talosctl rollback"),
-            ("boot-2", "v1.13.9", "True", "talosctl rollback"),
-            ("boot-1", "v1.14.3", "True", "talosctl rollback"),
+        for (boot, version, state, want) in [
+            ("boot-2", "v1.14.3", "Healthy", "Resume the operation"),
+            ("boot-2", "v1.14.3", "Unhealthy", "talosctl rollback"),
+            ("boot-2", "v1.13.9", "Healthy", "talosctl rollback"),
+            ("boot-1", "v1.14.3", "Healthy", "talosctl rollback"),
         ] {
             let mut facts = snapshot(OperationKind::TalosUpgrade);
             facts.operation.spec.talos_upgrade =
@@ -108,15 +108,15 @@ mod tests {
             lost.failed = Some(true);
             let status = json!({"phase": "Paused", "failureReason": "talosctl rollback", "machines": [lost]});
             facts.operation.status = from_value(status).expect("a status");
-            let healthy = json!({"type": "Healthy", "status": is_healthy, "reason": "x", "message": "", "lastTransitionTime": "2026-12-01T00:00:00Z"});
-            let status = json!({"bootID": boot, "talosVersion": version, "conditions": [healthy]});
+            let health = json!({"state": state, "since": "2026-12-01T00:00:00Z"});
+            let status = json!({"bootID": boot, "talosVersion": version, "health": health});
             facts.machines[0].status = from_value(status).expect("a status");
             let Entry::Stop(report) = entry(&facts) else {
                 panic!("the operation goes on without a resume");
             };
             let status = report.status.unwrap_or(facts.status());
             let why = status.failure_reason.expect("a failure");
-            assert!(why.ends_with(want), "{boot} {version} {is_healthy}: {why}");
+            assert!(why.ends_with(want), "{boot} {version} {state}: {why}");
         }
     }
 }

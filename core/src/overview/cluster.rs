@@ -552,8 +552,8 @@ pub(super) fn assess_by_machines(machines: &[MachineLevel<'_>]) -> Assessment {
     let (in_progress, others): (Vec<_>, Vec<_>) = others
         .into_iter()
         .partition(|machine| machine.is_in_outage && machine.level == Level::InProgress);
-    // A broken or powered-off machine is listed as not healthy even without the condition
-    // `Healthy`, which earlier releases did not write.
+    // A broken or powered-off machine is listed as not healthy even if its status lacks
+    // the health.
     let (unread, sick): (Vec<_>, Vec<_>) = others.into_iter().partition(|machine| {
         machine.digest.is_healthy.is_none()
             && !matches!(machine.level, Level::Broken | Level::PoweredOff)

@@ -34,7 +34,7 @@ pub struct Assessment {
     pub warnings: Vec<String>,
     /// The warnings about the effects of a wipe. A person must have seen them before consenting, so their texts must not change by
     /// themselves.
-    /// They are compared with the stored ones, so `consent::warnings` must know each wording that was released.
+    /// They are compared with the stored ones, so a new wording needs a translation in `earlier::reclaim`.
     pub grave: Vec<String>,
     /// Whether the machine is drained and leaves etcd first.
     pub graceful: bool,

@@ -10,7 +10,7 @@ fn condition(kind: &str, status: &str, reason: &str, message: &str) -> Value {
 }
 
 fn read(status: &Value) -> Value {
-    let stored = json!({"metadata": {}, "spec": {"identity": {"uuid": "a"}}, "status": status});
+    let stored = json!({"metadata": {}, "spec": {"approval": "Approved", "identity": {"uuid": "a"}}, "status": status});
     let machine: TalosMachine = serde_json::from_value(stored).expect("a machine");
     json!(machine.status)
 }

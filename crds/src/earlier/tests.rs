@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 fn machine(status: &Value) -> serde_json::Result<TalosMachine> {
     serde_json::from_value(json!({
         "metadata": {"name": "a"},
-        "spec": {"identity": {"uuid": "a"}},
+        "spec": {"approval": "Approved", "identity": {"uuid": "a"}},
         "status": status,
     }))
 }
