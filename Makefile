@@ -95,7 +95,7 @@ clippy:
 	@cargo clippy --quiet $(ALL) --all-targets -- -D warnings
 rustdoc: ## Build the documentation of the crates; warnings are errors
 	@scripts/tools cargo cc
-	@RUSTDOCFLAGS="-D warnings" cargo doc $(ALL) --no-deps --keep-going --quiet
+	@RUSTDOCFLAGS="-D warnings" cargo doc $(ALL) --no-deps --document-private-items --keep-going --quiet
 
 # The steps of the tiers. The replay and the Go tests mostly wait. The Rust tests keep the audit logs of their control planes.
 AUDIT := $(CURDIR)/target/audit

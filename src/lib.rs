@@ -6,4 +6,4 @@ pub mod cli;
 pub mod controller;
 mod kit;
 pub mod runtime;
-pub mod ui;
+mod ui;

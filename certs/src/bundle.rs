@@ -6,7 +6,8 @@ mod layout;
 mod pair;
 mod values;
 
-pub use create::{CreateError, create};
+pub(crate) use create::CreateError;
+pub use create::create;
 pub use pair::CaPair;
 pub use values::ValueError;
 

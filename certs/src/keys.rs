@@ -87,7 +87,7 @@ pub fn certificate_pem(der: &[u8]) -> String {
 }
 
 /// Encodes a PKCS#8 key as PEM.
-pub fn key_pem(pkcs8: &[u8]) -> Zeroizing<String> {
+pub(crate) fn key_pem(pkcs8: &[u8]) -> Zeroizing<String> {
     labelled_key_pem("PRIVATE KEY", pkcs8)
 }
 

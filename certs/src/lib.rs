@@ -5,7 +5,7 @@
 //! errors [never-show-secrets].
 
 pub mod access;
-pub mod authority;
+mod authority;
 pub mod bundle;
 mod crypto;
 pub mod file;

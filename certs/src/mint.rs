@@ -92,7 +92,7 @@ impl ClientCertificate {
     }
 
     /// Whether more than half of the validity is over, so that the certificate should be renewed.
-    pub fn is_half_spent(&self, now: Timestamp) -> bool {
+    pub(crate) fn is_half_spent(&self, now: Timestamp) -> bool {
         let left = now.duration_until(self.not_after);
         let life = self.not_before.duration_until(self.not_after);
         left <= life / 2

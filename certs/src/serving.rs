@@ -16,11 +16,11 @@ mod served;
 
 pub use crate::x509::Validity;
 pub use create::carry_out;
-pub use files::{FileError, FilePair};
-pub use lifetimes::{Lifetimes, LifetimesError};
+pub use files::FilePair;
+pub use lifetimes::Lifetimes;
 pub use plan::{Step, plan};
 pub use rejection::Rejection;
-pub use secret::{CA_CERTIFICATE, CA_KEY, CERTIFICATE, KEY, ServingError, ServingSecret};
+pub use secret::{ServingError, ServingSecret};
 pub use served::{Offer, OfferError, ServedCertificate};
 
 use jiff::SignedDuration;

@@ -47,7 +47,7 @@ pub use acceptance::{Acceptance, PreflightFinding, RiskyChange};
 pub use access::{
     AccessApproval, TalosAccessRequest, TalosAccessRequestSpec, TalosAccessRequestStatus, TalosRole,
 };
-pub use address::{AddressError, NodeAddress, is_local_network};
+pub use address::{NodeAddress, is_local_network};
 pub use backup::{
     ActiveSnapshot, BackupDestination, BackupEncryption, BackupRetention, S3Destination, Snapshot,
     SnapshotCause, TalosEtcdBackup, TalosEtcdBackupSpec, TalosEtcdBackupStatus, VolumeDestination,
@@ -57,10 +57,10 @@ pub use cluster::{
     AccessMode, BootstrapRecord, ControlPlaneSettings, Discovery, DrainSettings, DriftPolicy,
     EndpointVip, Network, RebootPolicy, TalosCluster, TalosClusterSpec, TalosClusterStatus,
 };
-pub use cni::{
-    CiliumSettings, CniHandover, CniHandoverPhase, CniHandoverStatus, CniProvider, CniSettings,
-};
-pub use earlier::{Inherited, InheritedEffects};
+pub(crate) use cni::CniHandoverStatus;
+pub use cni::{CiliumSettings, CniHandover, CniHandoverPhase, CniProvider, CniSettings};
+pub(crate) use earlier::Inherited;
+pub use earlier::InheritedEffects;
 pub use etcd::{DeadMember, DeadMembers, DefragmentPolicy, EtcdAlarm, EtcdDatabase, EtcdWipe};
 pub use hardware::{BootImage, Hardware, HardwareDisk, HardwareLink};
 pub use identity::{IdentityMatch, MachineIdentity};
@@ -84,7 +84,7 @@ pub use operation::{
 };
 pub use operation_kind::OperationKind;
 pub use patch::{PatchSecretRef, TalosConfigPatch, TalosConfigPatchSpec, TalosConfigPatchStatus};
-pub use power::{PowerCut, UpsAddress, UpsAddressError};
+pub use power::{PowerCut, UpsAddress};
 pub use pruning::{PruneGuard, PruneScope};
 pub use reclaim::{
     EtcdMemberView, MachineReclaim, MachineReclaimSpec, MachineReclaimStatus, NodeView,
@@ -96,7 +96,7 @@ pub use selectable::Selectable;
 pub use status_format::StatusFormat;
 pub use storage::{
     MachineVolume, MachineVolumes, TalosStorage, TalosStorageSpec, TalosStorageStatus, UserVolume,
-    VolumeDiskSelector, VolumeEncryption, VolumeFilesystem, VolumeKey, VolumePhase,
+    VolumeKey, VolumePhase,
 };
 pub use subnets::subnets_select;
 pub use target::{LabelOperator, LabelRequirement, MachineSelector, MachineTarget};
@@ -104,7 +104,7 @@ pub use upgrade::{
     AutomaticReboot, AutomaticUpgrade, ManifestObject, ManifestState, UpcomingOperation,
     UpgradePolicy,
 };
-pub use uuid::{SystemUuid, UuidError};
+pub use uuid::SystemUuid;
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
     CustomResourceDefinition, JSONSchemaProps, JSONSchemaPropsOrArray,

@@ -99,7 +99,7 @@ pub struct PatchSecretRef {
 
 impl PatchSecretRef {
     /// The key that is used if a reference has none.
-    pub const DEFAULT_KEY: &str = "patch";
+    pub(crate) const DEFAULT_KEY: &str = "patch";
 
     /// Refers to [`Self::DEFAULT_KEY`] in the Secret with this name.
     pub fn new(name: impl Into<String>) -> Self {

@@ -58,7 +58,6 @@ pub use inventory::{Inventory, Part};
 pub use keys::Keys;
 pub use leaf::size_comparison;
 pub use merged::MergedField;
-pub use node::NodeChanges;
 pub use patch::{MergeConflict, Patch, RankedPatch, merge_conflicts};
 pub use protect::{Circumstances, Forbidden, Protected, Trial, protected_changes};
 pub use reject::{
@@ -74,4 +73,4 @@ pub use sample::{CONTRACTS, contract_of, sample};
 pub use secrets::{Secrets, SecretsError};
 pub use trust::{Trust, is_same_pem};
 pub use typos::Typos;
-pub use unknown::{UnknownSetting, is_in_setting};
+pub use unknown::is_in_setting;

@@ -5,14 +5,14 @@ mod clusters;
 mod factory;
 mod http;
 mod kubernetes;
-pub mod store;
+pub(crate) mod store;
 mod talos;
 mod trust;
 pub(crate) mod ups;
 
-pub use clusters::keychain;
+pub(crate) use clusters::keychain;
 pub(crate) use clusters::{CheckedSecrets, Clusters, CredentialUnavailable, Managed};
-pub use factory::{Factory, FactoryError};
+pub(crate) use factory::{Factory, FactoryError};
 pub use kubernetes::{AccessRefused, Nodes, OwnNode};
 pub(crate) use kubernetes::{KubernetesAccess, ManifestMode};
 pub(crate) use talos::*;

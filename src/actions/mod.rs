@@ -6,11 +6,11 @@
 
 pub mod api;
 pub mod cluster;
-pub mod config;
-pub mod credentials;
-pub mod etcd;
-pub mod files;
+pub(crate) mod config;
+pub(crate) mod credentials;
+pub(crate) mod etcd;
+pub(crate) mod files;
 pub mod machine;
-pub mod operation;
-pub mod text;
+pub(crate) mod operation;
+pub(crate) mod text;
 pub mod view;

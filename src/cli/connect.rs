@@ -79,7 +79,7 @@ impl KubeArgs {
     }
 
     /// Creates a client that prints nothing. Without `credentials`, it has only the address and the CA of the API server.
-    pub async fn silent_client(&self, credentials: bool) -> anyhow::Result<Client> {
+    pub(crate) async fn silent_client(&self, credentials: bool) -> anyhow::Result<Client> {
         let mut config = self.connect.impersonating(self.context.as_deref()).await?;
         if !credentials {
             config.auth_info = kube::config::AuthInfo::default();
@@ -103,7 +103,7 @@ impl ConnectArgs {
     }
 
     /// Creates a client that prints the warnings of admission, like kubectl.
-    pub async fn warning_client(&self, context: Option<&str>) -> anyhow::Result<Client> {
+    pub(crate) async fn warning_client(&self, context: Option<&str>) -> anyhow::Result<Client> {
         let config = self.impersonating(context).await?;
         if let Some(end) = certificate_end(&config).filter(|end| *end < clock::now()) {
             let text = "For a new one, run ichor talosconfig --objects FOLDER --file talosconfig, and then talosctl --talosconfig talosconfig --nodes ADDRESS kubeconfig";

@@ -13,7 +13,7 @@ pub enum DryRun {
 
 impl DryRun {
     /// Returns the text that kubectl prints after "created".
-    pub fn suffix(self) -> &'static str {
+    pub(crate) fn suffix(self) -> &'static str {
         match self {
             Self::None => "",
             Self::Client => " (dry run)",

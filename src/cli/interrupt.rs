@@ -33,7 +33,7 @@ impl Stop {
     }
 
     /// Returns the first word of the final message.
-    pub fn word(self) -> &'static str {
+    pub(crate) fn word(self) -> &'static str {
         match self {
             Self::Interrupted => "Interrupted",
             Self::Terminated => "Terminated",

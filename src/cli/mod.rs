@@ -29,7 +29,8 @@ mod operation;
 mod outcome;
 mod output;
 mod reclaim;
-pub mod reference;
+#[cfg(test)]
+mod reference;
 mod scope;
 mod screen;
 mod secret;

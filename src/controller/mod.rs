@@ -28,19 +28,19 @@ mod taints;
 mod ups;
 mod webhook_check;
 
-pub use args::{ControllerArgs, LogFormat, WebhookArgs};
+pub(crate) use args::{ControllerArgs, WebhookArgs};
 
 use crate::runtime::telemetry;
 use ichor_crds::text::escape;
 use std::process::ExitCode;
 
 /// Runs the reconcilers and the webhook until the process receives a stop signal, or until one of its tasks fails.
-pub fn main(args: &ControllerArgs) -> ExitCode {
+pub(crate) fn main(args: &ControllerArgs) -> ExitCode {
     start("controller", &args.webhook, Some(args))
 }
 
 /// Runs only the webhook until the process receives a stop signal, or until one of its tasks fails.
-pub fn webhook(args: &WebhookArgs) -> ExitCode {
+pub(crate) fn webhook(args: &WebhookArgs) -> ExitCode {
     start("webhook", args, None)
 }
 

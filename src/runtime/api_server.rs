@@ -10,11 +10,12 @@ mod repeat;
 mod roots;
 mod warnings;
 
-pub use connection::{Connections, probe};
-pub use login::{builder, builder_with};
-pub use repeat::repeating;
-pub use roots::Roots;
-pub use warnings::warnings;
+pub(crate) use connection::{Connections, probe};
+pub use login::builder;
+pub(crate) use login::builder_with;
+pub(crate) use repeat::repeating;
+pub(crate) use roots::Roots;
+pub(crate) use warnings::warnings;
 
 use anyhow::anyhow;
 use http::Uri;
@@ -52,7 +53,7 @@ pub async fn config(file: Option<&Path>, context: Option<&str>) -> anyhow::Resul
 }
 
 /// The client library compares `NO_PROXY` with the address of the proxy and not of the API server, so the proxy is selected here.
-pub async fn with_proxy(kubeconfig: Kubeconfig) -> Result<Config, KubeconfigError> {
+pub(crate) async fn with_proxy(kubeconfig: Kubeconfig) -> Result<Config, KubeconfigError> {
     let cluster = kubeconfig.clusters.first();
     let own = cluster.and_then(|it| it.cluster.as_ref()?.proxy_url.clone());
     let options = KubeConfigOptions::default();
@@ -64,7 +65,7 @@ pub async fn with_proxy(kubeconfig: Kubeconfig) -> Result<Config, KubeconfigErro
 }
 
 /// Returns the files in `KUBECONFIG`.
-pub fn listed_files() -> Vec<PathBuf> {
+pub(crate) fn listed_files() -> Vec<PathBuf> {
     let list = std::env::var_os("KUBECONFIG").unwrap_or_default();
     let files = std::env::split_paths(&list);
     files.filter(|it| !it.as_os_str().is_empty()).collect()
@@ -88,7 +89,7 @@ fn explain(error: &KubeconfigError, kubeconfig: &str) -> anyhow::Error {
 
 /// Describes credentials that cannot be used. The output of a credentials plugin may contain a token, so it is never shown: only errors
 /// that are known not to quote it are rendered in full.
-pub fn describe_auth(error: &AuthError) -> String {
+pub(crate) fn describe_auth(error: &AuthError) -> String {
     match error {
         AuthError::AuthExecRun { out, .. } => format!(
             "the credentials plugin of the kubeconfig failed ({}). Run it separately to see the cause",
@@ -107,7 +108,7 @@ pub fn describe_auth(error: &AuthError) -> String {
 }
 
 /// Describes a proxy of an unsupported kind, without its URL, which may contain a password.
-pub fn describe_proxy(url: &Uri) -> String {
+pub(crate) fn describe_proxy(url: &Uri) -> String {
     format!(
         "{} proxies are not supported; this one is set in HTTPS_PROXY or in the kubeconfig (proxy-url)",
         url.scheme_str().unwrap_or("these")
@@ -115,7 +116,7 @@ pub fn describe_proxy(url: &Uri) -> String {
 }
 
 /// Explains why a client cannot be created. The text may be logged.
-pub fn explain_client(error: kube::Error) -> anyhow::Error {
+pub(crate) fn explain_client(error: kube::Error) -> anyhow::Error {
     match error {
         kube::Error::Auth(auth) => anyhow!(describe_auth(&auth)),
         kube::Error::ProxyProtocolUnsupported { proxy_url } => anyhow!(describe_proxy(&proxy_url)),
@@ -124,7 +125,7 @@ pub fn explain_client(error: kube::Error) -> anyhow::Error {
 }
 
 /// Replaces an error that may quote the output of a credentials plugin with its description, so that the error can be logged.
-pub fn without_credentials(error: BoxError) -> BoxError {
+pub(crate) fn without_credentials(error: BoxError) -> BoxError {
     match error.downcast::<AuthError>() {
         Ok(auth) => describe_auth(&auth).into(),
         Err(other) => other,

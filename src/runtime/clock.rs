@@ -16,6 +16,6 @@ pub fn monotonic() -> Instant {
 }
 
 /// Returns the time since `since`; zero if that is in the future, because a clock was set.
-pub fn elapsed(since: Timestamp, now: Timestamp) -> Duration {
+pub(crate) fn elapsed(since: Timestamp, now: Timestamp) -> Duration {
     Duration::try_from(since.duration_until(now)).unwrap_or(Duration::ZERO)
 }

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 /// This process does not hold the lease, so it may not send anything as the holder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the lease is not held by this process")]
-pub struct LeaseLost;
+pub(crate) struct LeaseLost;
 
 /// The time until which the holder of a lease may act. Clones share it.
 ///
@@ -52,19 +52,19 @@ impl Fence {
     }
 
     /// Notes that this process has not held the lease until now, or could not reach the API server.
-    pub fn note_interruption(&self) {
+    pub(crate) fn note_interruption(&self) {
         let age = clock::monotonic().saturating_duration_since(self.start);
         self.interrupted.store(age.as_secs(), Ordering::SeqCst);
     }
 
     /// Returns the time since the last interruption.
-    pub fn steady_for(&self) -> Duration {
+    pub(crate) fn steady_for(&self) -> Duration {
         let since = self.start + Duration::from_secs(self.interrupted.load(Ordering::SeqCst));
         clock::monotonic().saturating_duration_since(since)
     }
 
     /// Waits for the next renewal, at most until the deadline.
-    pub async fn extended(&self) -> Result<(), LeaseLost> {
+    pub(crate) async fn extended(&self) -> Result<(), LeaseLost> {
         let before = self.deadline()?;
         while self.deadline()? <= before {
             tokio::time::sleep(Duration::from_millis(100)).await;
@@ -73,7 +73,7 @@ impl Fence {
     }
 
     /// Returns the deadline for a call that starts now.
-    pub fn deadline(&self) -> Result<Instant, LeaseLost> {
+    pub(crate) fn deadline(&self) -> Result<Instant, LeaseLost> {
         let until = self.start + Duration::from_nanos(self.until.load(Ordering::SeqCst));
         if clock::monotonic() < until {
             Ok(until)

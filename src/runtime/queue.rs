@@ -117,6 +117,7 @@ impl<K: Clone + Eq + Hash + Ord> Queue<K> {
     }
 
     /// Returns the number of waiting keys, due or not.
+    #[cfg(test)]
     pub fn len(&self) -> usize {
         self.lock().due.len()
     }
@@ -134,6 +135,7 @@ impl<K: Clone + Eq + Hash + Ord> Queue<K> {
     }
 
     /// Whether no key waits.
+    #[cfg(test)]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }

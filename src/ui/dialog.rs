@@ -36,12 +36,12 @@ pub enum Outcome {
 
 impl Outcome {
     /// Whether the call should make the change.
-    pub fn is_confirmed(&self) -> bool {
+    pub(crate) fn is_confirmed(&self) -> bool {
         matches!(self, Self::Confirmed)
     }
 
     /// Returns the review for the response, or `None` if the change is confirmed.
-    pub fn into_review(self) -> Option<Review> {
+    pub(crate) fn into_review(self) -> Option<Review> {
         match self {
             Self::NeedsReview(review) => Some(*review),
             Self::Confirmed => None,

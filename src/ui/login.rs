@@ -30,7 +30,7 @@ pub struct Link {
 impl Login {
     /// Creates a login with one-time links. `announce` is called with the code of the first link,
     /// and with a new code each time a link is used.
-    pub fn link(announce: impl Fn(&str) + Send + Sync + 'static) -> Self {
+    pub(crate) fn link(announce: impl Fn(&str) + Send + Sync + 'static) -> Self {
         let code = random_secret();
         announce(&code);
         Self::Link(Link {

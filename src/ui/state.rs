@@ -40,7 +40,7 @@ impl Ui {
     /// Whether the server may connect to an Image Factory or a Talos machine at a local address,
     /// such as loopback. Only a server for a single user may. A shared server would otherwise let
     /// its users reach services on its own host [no-local-addresses].
-    pub fn may_dial_local_addresses(&self) -> bool {
+    pub(crate) fn may_dial_local_addresses(&self) -> bool {
         matches!(self.login, Login::Link(_))
     }
 

@@ -53,7 +53,7 @@ pub enum Summary {
 
 impl Summary {
     /// Adds the summary to the list of its kind.
-    pub fn add_to(self, objects: &mut Objects) {
+    pub(crate) fn add_to(self, objects: &mut Objects) {
         match self {
             Self::Cluster(cluster) => objects.clusters.push(cluster),
             Self::Machine(machine) => objects.machines.push(machine),

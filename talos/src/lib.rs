@@ -32,20 +32,15 @@ pub use connection::Connection;
 pub use credential::{Credential, CredentialError};
 pub use dialer::Dialer;
 pub use error::{Class, Kind, Outcome, TalosError};
-pub use guard::{Guard, LeaseLost, Unguarded};
+pub use guard::{Guard, LeaseLost};
 pub use ichor_certs::pinned::Fingerprint;
 pub use log::Log;
-pub use meter::Budget;
 pub use model::{
-    BootImage, ClusterInfo, ClusterMember, DiscoveredVolume, Disk, Encryption, EtcdMember,
-    EtcdStatus, Hardware, HardwareDisk, HardwareLink, Identity, Installation, LinkDefect,
-    MachineStatus, MachineType, OtherLink, Service, Stage, Version, Volume,
+    BootImage, Disk, Encryption, EtcdMember, EtcdStatus, HardwareDisk, HardwareLink, Identity,
+    LinkDefect, MachineType, OtherLink, Stage, Volume,
 };
-pub use observer::{Observer, Unobserved};
+pub use observer::Observer;
 pub use options::{Clock, DialerOptions, PORT};
-pub use reads::{
-    Addresses, ApiServer, ControllerEvent, Diagnostic, LinkAddress, LinkNames, Load, Mount,
-    Readiness, ServiceState,
-};
+pub use reads::{ApiServer, Diagnostic, Load, Mount, Readiness, ServiceState};
 pub use talosconfig::{Talosconfig, TalosconfigError};
 pub use upgrade::{Installed, UpgradeApi};

@@ -13,9 +13,6 @@ mod servers;
 mod storage;
 mod vitals;
 
-pub use addresses::{Addresses, LinkAddress};
-pub use controllers::ControllerEvent;
-pub use hardware::LinkNames;
 pub use health::{ApiServer, Readiness};
 pub use vitals::{Diagnostic, Load, Mount, ServiceState};
 
@@ -169,7 +166,7 @@ impl Connection {
     }
 
     /// Stage and readiness; `None` while a booting machine has neither.
-    pub async fn machine_status(&self) -> Result<Option<MachineStatus>, TalosError> {
+    pub(crate) async fn machine_status(&self) -> Result<Option<MachineStatus>, TalosError> {
         let spec: Option<specs::MachineStatus> = self.get(MACHINE_STATUS, "machine").await?;
         Ok(spec.map(|spec| MachineStatus {
             stage: Stage::from_number(spec.stage),

@@ -43,14 +43,11 @@ pub use kinds::{MUTATE_MACHINERECLAIMS, VALIDATE_MACHINERECLAIMS, resources, rou
 pub use metrics::Metrics;
 pub use offline::dry_run::DryRun;
 pub use offline::new_cluster::check_new_cluster;
+pub(crate) use ports::AccessReviewer;
 pub use ports::cache::{Cache, Caches};
 pub use ports::live::LiveCluster;
-pub use ports::{
-    Access, AccessQuestion, AccessReviewer, BundleLookup, LookupError, Page, References, Selector,
-};
+pub use ports::{Access, BundleLookup, LookupError, Page, References, Selector};
 pub use routes::MAX_BODY_BYTES;
 pub use rules::patch_secret::{PatchSecretError, patch_text};
-pub use server::{
-    ClientAuthorities, ServeError, ServeOptions, TlsError, serve, serve_plain, server_config,
-};
+pub use server::{ClientAuthorities, ServeOptions, serve, serve_plain, server_config};
 pub use state::{Settings, WebhookState};

@@ -74,7 +74,8 @@ impl Traffic {
     }
 
     /// Maximum number of concurrent requests.
-    pub fn at_once(&self) -> usize {
+    #[cfg(test)]
+    pub(crate) fn at_once(&self) -> usize {
         self.most.load(Ordering::Relaxed)
     }
 }
@@ -115,7 +116,8 @@ impl Default for Stub {
 
 impl Stub {
     /// The logged access reviews, in order.
-    pub fn access_reviews(&self) -> Vec<AccessReview> {
+    #[cfg(test)]
+    pub(crate) fn access_reviews(&self) -> Vec<AccessReview> {
         let log = self.log.as_ref().map(Mutex::lock);
         log.map(|log| log.unwrap_or_else(PoisonError::into_inner).clone())
             .unwrap_or_default()

@@ -125,7 +125,7 @@ impl ServingSecret {
     }
 
     /// End of the leaf's validity.
-    pub fn leaf_not_after(&self) -> Option<Timestamp> {
+    pub(crate) fn leaf_not_after(&self) -> Option<Timestamp> {
         let leaf = x509::parse(&self.leaf)?;
         Some(x509::validity(&leaf)?.not_after)
     }

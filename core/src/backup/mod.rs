@@ -20,7 +20,7 @@ mod status;
 mod tests;
 pub mod wiped;
 
-pub use content::{Checker, Content, Defect, Owner};
+pub use content::{Checker, Content, Owner};
 pub use files::{
     File, check_none_skipped, choose_newest, expired, find_file, is_named, is_snapshot,
     is_taken_by, name, objects_file_name, record_file_name,

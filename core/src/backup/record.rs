@@ -55,7 +55,7 @@ impl RecordedKeys {
 
     /// Whether `keys` has the digest of every recorded key, and `resources` covers every recorded
     /// resource. An API server with these settings can read the snapshot.
-    pub fn are_in(&self, keys: &[String], resources: &[String]) -> bool {
+    pub(crate) fn are_in(&self, keys: &[String], resources: &[String]) -> bool {
         self.keys.iter().all(|key| keys.contains(key))
             && self
                 .resources

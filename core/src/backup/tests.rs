@@ -1,3 +1,4 @@
+use super::content::Defect;
 use super::*;
 use crate::Next;
 use crate::operations::tests::{machine, snapshot};

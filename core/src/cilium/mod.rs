@@ -14,9 +14,11 @@ mod tests;
 
 pub use crate::talos::outcome::Outcome;
 pub use helm::{BeforeHelm, HelmAction, HelmRun, NewJob, await_helm, start_helm};
-pub use job::{HelmJob, JOB, NAMESPACE, SECRET, VALUES, job_name, objects, rollout};
-pub use plan::{Attempt, Base, Request, plan, skipped_minor_error};
-pub use report::{Facts, NetworkReading, is_polled, report};
+pub use job::{HelmJob, JOB, SECRET, VALUES, rollout};
+pub(crate) use job::{NAMESPACE, job_name};
+pub use plan::{Base, Request, skipped_minor_error};
+pub use report::is_polled;
+pub(crate) use report::{Facts, NetworkReading, report};
 
 use crate::cluster::manifests::is_managed_by_gitops;
 use crate::common::text::hash;

@@ -1,3 +1,4 @@
+use super::plan::plan;
 use super::*;
 use crate::operations::tests::{LIMITS, at, snapshot};
 use ichor_crds::OperationKind;

@@ -46,7 +46,7 @@ impl Budget {
     }
 
     /// Returns `namespace/name`.
-    pub fn qualified_name(&self) -> String {
+    pub(crate) fn qualified_name(&self) -> String {
         qualified(&self.metadata.namespace, &self.metadata.name)
     }
 
@@ -74,14 +74,14 @@ impl Budget {
     }
 
     /// Whether the budget covers a Pod with this namespace and these labels.
-    pub fn covers_pod(&self, namespace: &str, labels: &BTreeMap<String, String>) -> bool {
+    pub(crate) fn covers_pod(&self, namespace: &str, labels: &BTreeMap<String, String>) -> bool {
         namespace == self.metadata.namespace && self.selects(labels)
     }
 }
 
 /// Whether a `PodDisruptionBudget` with this selector covers a Pod with these labels. An empty
 /// selector covers every Pod of the namespace, and a missing selector covers no Pod.
-pub fn covers(selector: Option<LabelSelector>, labels: &BTreeMap<String, String>) -> bool {
+pub(crate) fn covers(selector: Option<LabelSelector>, labels: &BTreeMap<String, String>) -> bool {
     let selector = selector.map(Selector::try_from);
     selector.is_some_and(|selector| selector.is_ok_and(|selector| selector.matches(labels)))
 }

@@ -16,7 +16,7 @@ const NEARLY_FULL_PERCENT: i64 = 80;
 /// A size keeps its `stored` value until it differs by a whole step. Even an idle etcd grows and
 /// shrinks with each compaction, so exact sizes would cause constant writes of the status
 /// [steady-state-writes-nothing].
-pub fn round(
+pub(crate) fn round(
     exact: &EtcdDatabase,
     quota: Option<i64>,
     stored: Option<&EtcdDatabase>,
@@ -72,12 +72,12 @@ pub fn of_cluster(control_planes: &[&TalosMachine]) -> Option<EtcdDatabase> {
 }
 
 /// Returns the bytes that a defragmentation would release.
-pub fn unused(database: &EtcdDatabase) -> i64 {
+pub(crate) fn unused(database: &EtcdDatabase) -> i64 {
     database.size_bytes.saturating_sub(database.used_bytes)
 }
 
 /// Returns the size of the database file in percent of the quota, or 0 if there is no quota.
-pub fn percent_of_quota(database: &EtcdDatabase) -> i64 {
+pub(crate) fn percent_of_quota(database: &EtcdDatabase) -> i64 {
     let size = database.size_bytes.saturating_mul(100);
     database
         .quota_bytes
@@ -86,7 +86,7 @@ pub fn percent_of_quota(database: &EtcdDatabase) -> i64 {
 }
 
 /// Whether the database file is close to the quota.
-pub fn is_nearly_full(database: &EtcdDatabase) -> bool {
+pub(crate) fn is_nearly_full(database: &EtcdDatabase) -> bool {
     percent_of_quota(database) >= NEARLY_FULL_PERCENT
 }
 

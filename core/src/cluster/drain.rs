@@ -67,7 +67,7 @@ impl DrainSettings {
 }
 
 /// Whether the spec of a cluster switches off the drains that are no part of a wipe.
-pub fn is_switched_off(cluster: &TalosCluster) -> bool {
+pub(crate) fn is_switched_off(cluster: &TalosCluster) -> bool {
     let settings = cluster.spec.drain.as_ref();
     settings.is_some_and(|settings| settings.enabled == Some(false))
 }
@@ -292,7 +292,7 @@ impl DrainPlan<'_> {
     }
 
     /// Names these pods, with the settings.
-    pub fn missing_settings(&self) -> Option<String> {
+    pub(crate) fn missing_settings(&self) -> Option<String> {
         let forbidden = [
             (
                 &self.bare,

@@ -73,7 +73,7 @@ pub struct Etcd {
 
 impl Etcd {
     /// Explains why a control plane may not reboot: another member is not healthy, or its health is not known [unknown-is-unhealthy].
-    pub fn unhealthy_other(&self, namespace: Option<&str>) -> Option<String> {
+    pub(crate) fn unhealthy_other(&self, namespace: Option<&str>) -> Option<String> {
         if self.members.is_empty() && !self.alone {
             return Some("the health of the other members of etcd is not known".to_owned());
         }
@@ -96,7 +96,7 @@ impl Etcd {
     }
 
     /// Returns how many voting members would run without the machine, and how many there are, if etcd would lose its quorum [keep-quorum].
-    pub fn loses_quorum(&self) -> Option<(usize, usize)> {
+    pub(crate) fn loses_quorum(&self) -> Option<(usize, usize)> {
         let is_other = |it: &&EtcdMemberView| !it.learner && Some(&it.id) != self.own.as_ref();
         let others = || self.members.iter().filter(is_other);
         let (healthy, voters) = (
@@ -108,7 +108,7 @@ impl Etcd {
     }
 
     /// Explains why Ichor may not reboot a control plane without a person. One that is alone stops its cluster in any case.
-    pub fn forbids_reboot(&self, namespace: Option<&str>) -> Option<String> {
+    pub(crate) fn forbids_reboot(&self, namespace: Option<&str>) -> Option<String> {
         self.unhealthy_other(namespace).or_else(|| {
             let (healthy, voters) = self.loses_quorum().filter(|(_, voters)| *voters > 1)?;
             Some(format!(

@@ -26,7 +26,7 @@ pub mod lease;
 pub mod manifests;
 pub mod nodes;
 pub mod pressure;
-pub mod quorum;
+pub(crate) mod quorum;
 pub mod roles;
 pub mod skew;
 mod status;
@@ -40,9 +40,8 @@ pub mod webhook_check;
 pub mod workloads;
 
 pub use health::{add_health, affects_health};
-pub use status::{
-    Secrets, deleted_restore, mains_power, notices, report, unmanaged_nodes, ups_warning,
-};
-pub use versions::{ReportedVersions, add_versions, declares_versions, versions};
+pub use status::{Secrets, deleted_restore, mains_power, notices, report, ups_warning};
+pub use versions::versions;
+pub(crate) use versions::{add_versions, declares_versions};
 
 pub use crate::config::reach::runs_ichor;

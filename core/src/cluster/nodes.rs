@@ -82,7 +82,7 @@ impl KubernetesNode {
     }
 
     /// Whether `name` is the Node's name, or its label `kubernetes.io/hostname`.
-    pub fn is_called(&self, name: &str) -> bool {
+    pub(crate) fn is_called(&self, name: &str) -> bool {
         self.name() == name || self.label(HOSTNAME_LABEL) == Some(name)
     }
 
@@ -175,13 +175,13 @@ impl Capacity {
     }
 
     /// Whether a Node other than `nodes` is ready.
-    pub fn has_healthy_outside(&self, nodes: &[String]) -> bool {
+    pub(crate) fn has_healthy_outside(&self, nodes: &[String]) -> bool {
         self.healthy.iter().any(|node| !nodes.contains(node))
     }
 
     /// Returns the Nodes other than `nodes` that are not ready. They could take Pods once they
     /// recover.
-    pub fn unready_outside(&self, nodes: &[String]) -> Vec<String> {
+    pub(crate) fn unready_outside(&self, nodes: &[String]) -> Vec<String> {
         self.sick
             .iter()
             .filter(|node| !nodes.contains(node))
@@ -198,7 +198,7 @@ impl Capacity {
 /// The required node affinity of a volume.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-pub struct NodeSelector {
+pub(crate) struct NodeSelector {
     node_selector_terms: Vec<Term>,
 }
 

@@ -9,7 +9,7 @@ use ichor_crds::conditions::machine::{CURRENT_CONFIG_UNAVAILABLE, IDENTITY_MISMA
 use ichor_crds::{TalosCluster, TalosMachine};
 
 /// The default of `spec.controlPlane.max`.
-pub const DEFAULT_MAX: usize = 3;
+pub(crate) const DEFAULT_MAX: usize = 3;
 
 /// What to say beside a command that approves the third control plane.
 const WHY_THIRD: &str = "The cluster has two control planes, so etcd survives no failure. Make one machine the third, or use --role worker instead";
@@ -91,7 +91,7 @@ pub fn max_control_planes(cluster: &TalosCluster) -> usize {
 
 /// Returns the warning for the end of a removal that leaves two control planes. Both objects must
 /// be from before the deletion of the machine, so that the cluster still counts it.
-pub fn missing_after_removal(
+pub(crate) fn missing_after_removal(
     cluster: &TalosCluster,
     removed: &TalosMachine,
 ) -> Option<&'static str> {

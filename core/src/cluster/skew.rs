@@ -177,7 +177,11 @@ fn unsupported_kubernetes(kubernetes: Minor, machine: &Running<'_>) -> Option<St
 /// Returns the intermediate version for the oldest machines, if `target` would skip a minor release
 /// for them. It is the newest patch release of their next minor release that Ichor knows or that a
 /// machine already runs.
-pub fn next_step(product: Product, machines: &[Running<'_>], target: &str) -> Option<String> {
+pub(crate) fn next_step(
+    product: Product,
+    machines: &[Running<'_>],
+    target: &str,
+) -> Option<String> {
     let oldest = oldest_minor(product, machines)?;
     let target = Minor::of(target)?;
     if target < oldest || !oldest.skips_minor(target) {

@@ -33,7 +33,7 @@ pub fn is_applied(object: &impl ResourceExt) -> bool {
 
 /// Whether the managed fields show that `kubectl create` or Ichor's command line has created the
 /// object. The creator owns the key `.` of the spec, until a tool takes its fields over.
-pub fn is_created_by_command(object: &impl ResourceExt) -> bool {
+pub(crate) fn is_created_by_command(object: &impl ResourceExt) -> bool {
     object.managed_fields().iter().any(|entry| {
         matches!(entry.manager.as_deref(), Some(CLI | "kubectl-create"))
             && owns(entry, &["f:spec", "."])
@@ -42,7 +42,7 @@ pub fn is_created_by_command(object: &impl ResourceExt) -> bool {
 
 /// Whether the object was created from a backup or an export. Only such a caller sends, and so
 /// owns, an annotation that admission writes.
-pub fn is_exported(object: &impl ResourceExt) -> bool {
+pub(crate) fn is_exported(object: &impl ResourceExt) -> bool {
     let field = format!("f:{REQUESTED_BY}");
     object
         .managed_fields()

@@ -10,7 +10,7 @@ use ichor_crds::text::{bounded, escape};
 use sha2::{Digest as _, Sha256};
 
 /// Maximum length of a warning or refusal in the CRD.
-pub const LINE_MAX: usize = 1024;
+pub(crate) const LINE_MAX: usize = 1024;
 
 /// The cause and the remedy for an outgoing connection that times out. A NetworkPolicy sees the port after a Service has translated it.
 pub const NO_RESPONSE: &str = "it did not respond in time. For a request from Ichor's Pods, their NetworkPolicy must allow its port (chart value networkPolicy.egressPorts). \
@@ -30,12 +30,12 @@ pub fn ichor_command(arguments: &str, namespace: &str) -> String {
 }
 
 /// Shortens warnings or refusals for a status.
-pub fn lines(texts: &[String]) -> Vec<String> {
+pub(crate) fn lines(texts: &[String]) -> Vec<String> {
     texts.iter().map(|text| shorten(text, LINE_MAX)).collect()
 }
 
 /// Escapes a text and shortens it to at most `max` characters. A shortened text ends with the number of missing characters.
-pub fn shorten(text: &str, max: usize) -> String {
+pub(crate) fn shorten(text: &str, max: usize) -> String {
     let text = escape(text);
     let all = text.chars().count();
     if all <= max {

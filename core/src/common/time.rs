@@ -11,7 +11,7 @@ const DURATION_MAX: Duration = Duration::from_hours(10 * 366 * 24);
 
 /// Truncates a time to whole seconds, as the API server does. A status that has such a time is
 /// therefore unchanged when it is read back.
-pub fn truncate_to_seconds(time: Timestamp) -> Timestamp {
+pub(crate) fn truncate_to_seconds(time: Timestamp) -> Timestamp {
     Timestamp::from_second(time.as_second()).unwrap_or(time)
 }
 

@@ -189,7 +189,7 @@ const TABLE: [Row; 12] = [
 ];
 
 /// Returns the minor release of `version` if the machine runs an older or an unknown release.
-pub fn new_release(machine: &TalosMachine, version: &str) -> Option<Minor> {
+pub(crate) fn new_release(machine: &TalosMachine, version: &str) -> Option<Minor> {
     let running = machine.talos_version().and_then(Minor::of);
     Minor::of(version).filter(|release| running < Some(*release))
 }

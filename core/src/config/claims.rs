@@ -41,7 +41,7 @@ pub fn patched_addresses(machine: &TalosMachine, config: &Config) -> Vec<IpAddr>
 
 /// Returns the addresses that a configuration gives a machine. Link-local addresses and the
 /// addresses of `lo` and dummy links are left out, because machines often share them.
-pub fn claims(machine: &TalosMachine, config: &Config) -> BTreeSet<Claim> {
+pub(crate) fn claims(machine: &TalosMachine, config: &Config) -> BTreeSet<Claim> {
     let mut claims: BTreeSet<_> = virtual_addresses(config)
         .into_iter()
         .map(|address| Claim {

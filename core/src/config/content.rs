@@ -107,7 +107,7 @@ impl Content {
     /// Returns this change and a later update as one change. A part that returns to its original
     /// value is left out, so nothing remains after a revert.
     #[must_use]
-    pub fn followed_by(&self, update: &Update) -> Self {
+    pub(crate) fn followed_by(&self, update: &Update) -> Self {
         // An update with differences but without parts cannot be described part by part.
         let is_listed = update.differences.is_empty() || !update.parts.is_empty();
         if let Self::Parts(earlier) = self
@@ -142,7 +142,7 @@ impl Content {
     /// Adds the tags of the `earlier` change that the machine runs, and that `update` replaces. Until
     /// the update takes effect, each render needs them in the record, or it would keep them.
     #[must_use]
-    pub fn with_outgoing_tags(self, earlier: &Self, update: &Update) -> Self {
+    pub(crate) fn with_outgoing_tags(self, earlier: &Self, update: &Update) -> Self {
         let Self::Parts(mut parts) = self else {
             return self;
         };
@@ -158,7 +158,7 @@ impl Content {
 
     /// Leaves out the tags that the machine runs, and that `update` keeps.
     #[must_use]
-    pub fn without_reached_tags(self, update: &Update) -> Self {
+    pub(crate) fn without_reached_tags(self, update: &Update) -> Self {
         let Self::Parts(mut parts) = self else {
             return self;
         };
@@ -174,7 +174,7 @@ impl Content {
     /// lower without a record. If this change consists of whole sections, nothing is kept, because
     /// sections do not show whether they revert `other`.
     #[must_use]
-    pub fn limited_to_sections_of(self, other: &Self) -> Self {
+    pub(crate) fn limited_to_sections_of(self, other: &Self) -> Self {
         let Self::Parts(mut parts) = self else {
             return Self::Parts(Vec::new());
         };
@@ -184,7 +184,7 @@ impl Content {
     }
 
     /// Whether a configuration has all of this change.
-    pub fn is_fully_in(&self, rendered: &Rendered) -> bool {
+    pub(crate) fn is_fully_in(&self, rendered: &Rendered) -> bool {
         match self {
             Self::Parts(parts) => parts.iter().all(|part| rendered.value(part) == part.after),
             Self::Sections { names, hash } => {
@@ -199,7 +199,7 @@ impl Content {
     /// Returns the parts of this change that a configuration still has. A change that consists of
     /// whole sections remains either completely or not at all.
     #[must_use]
-    pub fn parts_still_in(&self, rendered: &Rendered) -> Self {
+    pub(crate) fn parts_still_in(&self, rendered: &Rendered) -> Self {
         match self {
             Self::Parts(parts) => {
                 let rest = parts
@@ -214,14 +214,14 @@ impl Content {
 
     /// Whether a configuration has any part of this change. One part is enough, because Ichor does
     /// not know which part made a change fail.
-    pub fn is_partly_in(&self, rendered: &Rendered) -> bool {
+    pub(crate) fn is_partly_in(&self, rendered: &Rendered) -> bool {
         self.parts_still_in(rendered) != Self::Parts(Vec::new())
     }
 
     /// Gives each part its edited value from `update`, if the machine already runs that value. A
     /// part that is back at its original value is left out.
     #[must_use]
-    pub fn with_running_edits(self, update: &Update) -> Self {
+    pub(crate) fn with_running_edits(self, update: &Update) -> Self {
         self.with_edits(&update.rendered, |part| {
             update.running_value(part) == update.rendered.value(part)
         })
@@ -231,7 +231,7 @@ impl Content {
     /// parts that are back at their original value are left out. So is a tag with another value,
     /// because that value may come from an upgrade.
     #[must_use]
-    pub fn with_edits(self, rendered: &Rendered, selects: impl Fn(&Part) -> bool) -> Self {
+    pub(crate) fn with_edits(self, rendered: &Rendered, selects: impl Fn(&Part) -> bool) -> Self {
         let Self::Parts(mut parts) = self else {
             return self;
         };
@@ -254,7 +254,7 @@ impl Content {
     /// because the replacements may be just as bad. The old parts stay, since the machine may still
     /// run them. So one place can have two values.
     #[must_use]
-    pub fn with_replacements(self, update: &Update) -> Self {
+    pub(crate) fn with_replacements(self, update: &Update) -> Self {
         let edited = self.edited_paths(&update.rendered);
         self.with_new_parts(update, |new| edited.contains(&new.path))
     }
@@ -262,7 +262,7 @@ impl Content {
     /// Adds the parts of `update` that `selects` picks, except those that this change already has
     /// and those that revert a part of it.
     #[must_use]
-    pub fn with_new_parts(self, update: &Update, selects: impl Fn(&Part) -> bool) -> Self {
+    pub(crate) fn with_new_parts(self, update: &Update, selects: impl Fn(&Part) -> bool) -> Self {
         let Self::Parts(mut parts) = self else {
             return self;
         };
@@ -285,7 +285,7 @@ impl Content {
     }
 
     /// Returns the paths of the parts that a configuration no longer has.
-    pub fn edited_paths(&self, rendered: &Rendered) -> BTreeSet<String> {
+    pub(crate) fn edited_paths(&self, rendered: &Rendered) -> BTreeSet<String> {
         match self {
             Self::Parts(parts) => {
                 let edited = parts
@@ -300,7 +300,7 @@ impl Content {
 
     /// Returns the parts of this change that the machine does not run before it gets `update`.
     #[must_use]
-    pub fn missing_before(&self, update: &Update) -> Self {
+    pub(crate) fn missing_before(&self, update: &Update) -> Self {
         let Self::Parts(parts) = self else {
             return self.clone();
         };
@@ -313,7 +313,7 @@ impl Content {
     /// Whether the first configuration of a new machine has any part of this change. A removal
     /// counts only if the new machine has the same role as the changed one, because a machine of
     /// another role may never have had the setting.
-    pub fn is_partly_in_first_config(&self, first: &Rendered, has_same_role: bool) -> bool {
+    pub(crate) fn is_partly_in_first_config(&self, first: &Rendered, has_same_role: bool) -> bool {
         let has_part = |part: &Part| {
             first.value(part) == part.after && (part.after.is_some() || has_same_role)
         };
@@ -325,7 +325,7 @@ impl Content {
 
     /// Whether `update` would give its machine a part of this change that the machine does not run
     /// yet.
-    pub fn is_newly_delivered_by(&self, update: &Update) -> bool {
+    pub(crate) fn is_newly_delivered_by(&self, update: &Update) -> bool {
         match self {
             Self::Parts(parts) => share_a_part(parts, &update.parts),
             Self::Sections { .. } => self.shares_section(update),
@@ -333,7 +333,7 @@ impl Content {
     }
 
     /// Whether `update` changes the value at any place that this change has set or removed.
-    pub fn is_touched_by(&self, update: &Update) -> bool {
+    pub(crate) fn is_touched_by(&self, update: &Update) -> bool {
         match self {
             Self::Parts(parts) => update
                 .parts
@@ -344,7 +344,7 @@ impl Content {
     }
 
     /// Whether a part of an update restores what was there before this change.
-    pub fn is_reverted_by(&self, new: &Part) -> bool {
+    pub(crate) fn is_reverted_by(&self, new: &Part) -> bool {
         match self {
             Self::Parts(parts) => parts
                 .iter()
@@ -354,7 +354,7 @@ impl Content {
     }
 
     /// Whether `update` changes anything in the sections of this change.
-    pub fn shares_section(&self, update: &Update) -> bool {
+    pub(crate) fn shares_section(&self, update: &Update) -> bool {
         let own = self.sections();
         changed_sections(update).any(|name| own.contains(&name))
     }
@@ -392,7 +392,7 @@ impl Update {
 
     /// Returns a digest for each part of the update. A part has the same digest on every machine
     /// that gets it.
-    pub fn part_digests(&self) -> impl Iterator<Item = u64> {
+    pub(crate) fn part_digests(&self) -> impl Iterator<Item = u64> {
         self.parts.iter().map(part_digest)
     }
 

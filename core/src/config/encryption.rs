@@ -90,7 +90,7 @@ pub fn secrets_for_joining<'a, 'm>(
 }
 
 /// Whether a control plane lacks a key that `wanted` has.
-pub fn lacks_key(config: &Config, wanted: &Encryption) -> bool {
+pub(crate) fn lacks_key(config: &Config, wanted: &Encryption) -> bool {
     let own = Encryption::of(config).key_digests();
     !config.is_worker() && wanted.key_digests().iter().any(|key| !own.contains(key))
 }

@@ -62,7 +62,7 @@ impl InstallSettings {
     /// From Talos 1.14 on, the newer upgrade calls always use the arguments of the image
     /// (`lifecycle.go`). But if the configuration has kernel arguments of its own, Ichor upgrades
     /// with the older call, because only that call passes them to the installer.
-    pub fn ignores_image_args(&self, version: &str, running: &BootImage) -> bool {
+    pub(crate) fn ignores_image_args(&self, version: &str, running: &BootImage) -> bool {
         let always_uses_image_args = !self.has_kernel_args
             && Minor::of(version).is_some_and(|minor| minor >= Minor::new(1, 14));
         // A unified kernel image (UKI) contains its arguments, so only GRUB can ignore them.

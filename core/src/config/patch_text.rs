@@ -81,7 +81,7 @@ pub fn other_contract(spec: &TalosConfigPatchSpec, cluster: &TalosClusterSpec) -
 /// Returns a message if a machine must wait before it moves to contract v1.14, because fewer
 /// patches for that contract exist than `spec.contractPatches` announces [contract-with-patches].
 /// `patches` are all patches of the cluster.
-pub fn wait_for_contract_patches<'a>(
+pub(crate) fn wait_for_contract_patches<'a>(
     cluster: &TalosClusterSpec,
     patches: impl Iterator<Item = &'a TalosConfigPatchSpec>,
     current: &Config,
@@ -118,7 +118,7 @@ pub fn wait_for_contract_patches<'a>(
 
 /// Describes the first likely typo in a patch that is already in use. This is only a warning, so
 /// the patch keeps its meaning [refuse-likely-typos].
-pub fn typo_warning(spec: &TalosConfigPatchSpec) -> Option<String> {
+pub(crate) fn typo_warning(spec: &TalosConfigPatchSpec) -> Option<String> {
     let typo = Typos::of(&spec.patch).first()?;
     Some(format!("probably has a typo: {typo}"))
 }

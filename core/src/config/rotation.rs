@@ -35,7 +35,7 @@ pub fn in_use(rotation: &RotatedCa) -> (&str, Option<&str>) {
 
 /// Returns the record of the rotation, advanced to its next pass. A machine has finished a pass
 /// when it accepts the credentials of the next pass.
-pub fn next_pass(rotation: &RotatedCa) -> RotatedCa {
+pub(crate) fn next_pass(rotation: &RotatedCa) -> RotatedCa {
     let pass = match rotation.pass {
         Some(Accept) => Some(Issue),
         Some(Issue) => Some(Drop),
@@ -58,7 +58,7 @@ pub fn is_unfinished(cluster: &TalosCluster) -> bool {
 
 /// Whether a rotation is in the pass `Issue`. The control planes are then switching to the new CA,
 /// and all of them may still have the old key.
-pub fn is_switching(cluster: &TalosCluster) -> bool {
+pub(crate) fn is_switching(cluster: &TalosCluster) -> bool {
     cluster
         .rotated_cas()
         .all()
@@ -81,7 +81,7 @@ pub fn secret_names(cluster: &TalosCluster) -> Vec<&str> {
 /// Returns the fields of the secrets bundle whose values may change on a machine, as an exception
 /// to [keys-never-change]. They are the certificate and key of each CA that the cluster has
 /// replaced, but from which the machine still issues.
-pub fn replaceable_fields(cluster: &TalosCluster, current: &Config) -> Vec<&'static str> {
+pub(crate) fn replaceable_fields(cluster: &TalosCluster, current: &Config) -> Vec<&'static str> {
     let issues_from_old_ca = |(ca, rotation): &(ClusterCa, &RotatedCa)| {
         rotation.pass != Some(Accept)
             && current
@@ -106,7 +106,7 @@ pub fn replaceable_fields(cluster: &TalosCluster, current: &Config) -> Vec<&'sta
 /// For the Talos CA, workers come last, because a worker learns from a control plane which Talos
 /// CAs to accept. When the old Kubernetes CA is dropped, control planes come last, because the API
 /// servers must accept that CA as long as a kubelet uses it.
-pub fn keep_cas_if_served_last(
+pub(crate) fn keep_cas_if_served_last(
     cluster: &TalosCluster,
     is_control_plane: bool,
     current: &Config,
@@ -126,7 +126,7 @@ pub fn keep_cas_if_served_last(
 
 /// Returns the certificates that a machine needs for the current pass. `machine_trust` is what the
 /// machine trusts now. Accepted CAs that are not part of the rotation are kept.
-pub fn needed(rotation: &RotatedCa, machine_trust: &Trust) -> Trust {
+pub(crate) fn needed(rotation: &RotatedCa, machine_trust: &Trust) -> Trust {
     let (issuing, other) = in_use(rotation);
     let is_rotated =
         |pem: &str| is_same_pem(pem, &rotation.certificate) || is_same_pem(pem, &rotation.previous);

@@ -40,12 +40,12 @@ impl Count {
 }
 
 /// Returns the scope that the status of a cluster records.
-pub fn scope(cluster: &TalosCluster) -> PruneScope {
+pub(crate) fn scope(cluster: &TalosCluster) -> PruneScope {
     guard(cluster).map_or(PruneScope::All, |guard| guard.scope)
 }
 
 /// Returns the message which says that the objects of a scope are gone.
-pub fn describe_loss(scope: PruneScope) -> &'static str {
+pub(crate) fn describe_loss(scope: PruneScope) -> &'static str {
     match scope {
         PruneScope::Git => "all patches and TalosStorages that Flux or Argo CD owned are gone",
         PruneScope::Applied => {
@@ -157,7 +157,7 @@ pub fn is_new_and_failed(patch: &TalosConfigPatch) -> bool {
 /// The objects of a folder are deleted one by one, so the guard stays while a single object is
 /// left. Without Flux or Argo CD, the guard stays only until the edits stop: a person who
 /// deletes the last patch some time later means to delete just that patch.
-pub fn report(
+pub(crate) fn report(
     status: &mut TalosClusterStatus,
     cluster: &TalosCluster,
     count: Count,

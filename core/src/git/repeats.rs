@@ -108,7 +108,7 @@ fn is_before_first_apply(lost: Timestamp, now: Option<Timestamp>) -> bool {
 
 /// Returns how to get rid of a copy that the next apply would create again. Returns `None` for a
 /// copy from a backup or an export.
-pub fn file_remedy(copy: &TalosOperation) -> Option<&'static str> {
+pub(crate) fn file_remedy(copy: &TalosOperation) -> Option<&'static str> {
     if Tool::of(&copy.metadata).is_some() {
         return Some("Remove its file from Git");
     }

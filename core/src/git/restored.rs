@@ -18,7 +18,7 @@ use std::time::Duration;
 const REPORT_DELAY_MAX: Duration = Duration::from_secs(15);
 
 /// Whether an object was created after the loss that the cluster has reported at `lost_at`.
-pub fn is_created_since_loss(created: Timestamp, lost_at: Timestamp) -> bool {
+pub(crate) fn is_created_since_loss(created: Timestamp, lost_at: Timestamp) -> bool {
     elapsed(created, lost_at) <= REPORT_DELAY_MAX
 }
 

@@ -18,13 +18,13 @@ impl ServerKind {
     pub const ALL: [Self; 2] = [Self::Name, Self::Time];
 
     /// Whether all servers of this kind have stopped responding with one of Ichor's changes.
-    pub fn is_lost_on(self, machine: &TalosMachine) -> bool {
+    pub(crate) fn is_lost_on(self, machine: &TalosMachine) -> bool {
         self.record(machine).lost == Some(true)
     }
 
     /// Whether silent servers count against the machine's last change of them. A change of time
     /// servers is blamed only if a check before it is recorded.
-    pub fn may_have_worked_on(self, machine: &TalosMachine) -> bool {
+    pub(crate) fn may_have_worked_on(self, machine: &TalosMachine) -> bool {
         let silent_before = self.record(machine).silent_before;
         match self {
             Self::Name => silent_before != Some(true),
@@ -33,7 +33,7 @@ impl ServerKind {
     }
 
     /// Returns the field of a status for this kind.
-    pub fn record_in(self, status: &mut TalosMachineStatus) -> &mut ServersRecord {
+    pub(crate) fn record_in(self, status: &mut TalosMachineStatus) -> &mut ServersRecord {
         match self {
             Self::Name => &mut status.name_servers,
             Self::Time => &mut status.time_servers,

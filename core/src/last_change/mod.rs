@@ -7,14 +7,17 @@ mod state;
 #[cfg(test)]
 mod tests;
 
-pub use checks::{ServerKind, controller_warning, failed_controllers, has_failed_check};
-pub use record::{Content, Record, Unproven};
-pub use state::{ChangeState, Failure, Release};
+pub use checks::failed_controllers;
+pub(crate) use checks::{ServerKind, controller_warning, has_failed_check};
+pub use record::Content;
+pub(crate) use record::{Record, Unproven};
+pub use state::ChangeState;
+pub(crate) use state::{Failure, Release};
 
 use ichor_crds::{RebootRecord, TalosMachine, TalosMachineStatus, TrialRecord, TryRecord};
 
 /// Length of the ID of a change.
-pub const ID_LENGTH: usize = 16;
+pub(crate) const ID_LENGTH: usize = 16;
 
 /// The fields of a machine's status from which the state of its last change follows.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -45,7 +48,7 @@ impl LastChange {
     }
 
     /// Reads a status.
-    pub fn in_status(status: &TalosMachineStatus) -> Self {
+    pub(crate) fn in_status(status: &TalosMachineStatus) -> Self {
         let change = status.unproven_change.as_deref().map(Unproven::from);
         let staged_on = change.as_ref().and_then(|change| change.staged_on.as_ref());
         Self {
@@ -67,12 +70,12 @@ impl LastChange {
     }
 
     /// Whether the status has a verdict. A correction keeps one until the machine is healthy.
-    pub fn has_verdict(&self) -> bool {
+    pub(crate) fn has_verdict(&self) -> bool {
         self.record.failed.is_some()
     }
 
     /// Returns the change that waits for the next boot, unless it corrects a failed one.
-    pub fn newly_staged(&self) -> Option<&Unproven> {
+    pub(crate) fn newly_staged(&self) -> Option<&Unproven> {
         if self.state() == ChangeState::Staged && !self.has_verdict() {
             self.unproven()
         } else {
@@ -81,7 +84,7 @@ impl LastChange {
     }
 
     /// Whether the unproven change was sent for the next boot. The machine may have booted since.
-    pub fn was_staged(&self) -> bool {
+    pub(crate) fn was_staged(&self) -> bool {
         self.unproven()
             .is_some_and(|change| change.staged_on.is_some())
     }
@@ -94,7 +97,7 @@ pub fn unproven_content(machine: &TalosMachine) -> Option<Content> {
 }
 
 /// Returns the names of the patches that still have parts of a machine's failed change.
-pub fn failed_patches(machine: &TalosMachine) -> Vec<String> {
+pub(crate) fn failed_patches(machine: &TalosMachine) -> Vec<String> {
     machine
         .status
         .iter()
@@ -104,12 +107,12 @@ pub fn failed_patches(machine: &TalosMachine) -> Vec<String> {
 }
 
 /// Returns why a machine must not boot the configuration that it has staged.
-pub fn unsafe_to_reboot(machine: &TalosMachine) -> Option<&str> {
+pub(crate) fn unsafe_to_reboot(machine: &TalosMachine) -> Option<&str> {
     machine.status.as_ref()?.unsafe_to_reboot.as_deref()
 }
 
 /// Returns the record of a machine's last try, unless that try was confirmed.
-pub fn try_record(machine: &TalosMachine) -> Option<&TryRecord> {
+pub(crate) fn try_record(machine: &TalosMachine) -> Option<&TryRecord> {
     machine.status.as_ref()?.network_try.as_deref()
 }
 
@@ -119,7 +122,7 @@ pub fn is_trying(machine: &TalosMachine) -> bool {
 }
 
 /// Whether the last try of a machine has ended without a confirmation.
-pub fn has_failed_try(machine: &TalosMachine) -> bool {
+pub(crate) fn has_failed_try(machine: &TalosMachine) -> bool {
     try_record(machine).is_some_and(|tried| !is_open(tried))
 }
 
@@ -138,7 +141,7 @@ pub fn staged_hash(machine: &TalosMachine) -> Option<&str> {
 }
 
 /// Whether Ichor is draining the machine of this record, or is waiting for its return.
-pub fn is_active(reboot: &RebootRecord) -> bool {
+pub(crate) fn is_active(reboot: &RebootRecord) -> bool {
     reboot.drain_started_at.is_some()
 }
 

@@ -17,7 +17,7 @@ pub struct Record {
 
 impl Record {
     /// Returns the names of the patches that still have parts of the failed change.
-    pub fn failed_patches(&self) -> &[String] {
+    pub(crate) fn failed_patches(&self) -> &[String] {
         self.failed.as_ref().map_or(&[], |failed| &failed.patches)
     }
 
@@ -51,7 +51,7 @@ pub struct Unproven {
 
 impl Unproven {
     /// Whether a fault that began at this time is not older than the change.
-    pub fn may_explain_fault_since(&self, unhealthy_since: Timestamp) -> bool {
+    pub(crate) fn may_explain_fault_since(&self, unhealthy_since: Timestamp) -> bool {
         self.recorded_at
             .is_none_or(|recorded_at| unhealthy_since >= recorded_at)
     }
@@ -110,7 +110,7 @@ pub enum Content {
 
 impl Content {
     /// The content of no change.
-    pub const NOTHING: Self = Self::Parts(Vec::new());
+    pub(crate) const NOTHING: Self = Self::Parts(Vec::new());
 
     /// Whether the change has neither a part nor a section.
     pub fn is_empty(&self) -> bool {
@@ -121,7 +121,7 @@ impl Content {
     }
 
     /// Whether another content has the same parts, or the same sections with any fingerprint.
-    pub fn has_same_entries(&self, other: &Self) -> bool {
+    pub(crate) fn has_same_entries(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Sections { names, .. }, Self::Sections { names: others, .. }) => names == others,
             (Self::Parts(_), _) | (_, Self::Parts(_)) => self == other,

@@ -192,7 +192,7 @@ impl TimeReading {
     /// Whether a server has responded so recently that it need not be asked again. A response
     /// expires well within the `settle` time, because the first check after a change may still have
     /// reached the old servers.
-    pub fn still_responds(&self, now: Instant, settle: Duration) -> bool {
+    pub(crate) fn still_responds(&self, now: Instant, settle: Duration) -> bool {
         self.result == Servers::Responding && now.saturating_duration_since(self.at) < settle / 3
     }
 }

@@ -11,7 +11,7 @@ mod gather;
 mod memory;
 mod others;
 mod process;
-mod reader;
+pub(crate) mod reader;
 mod report;
 mod servers;
 mod stored;
@@ -19,9 +19,9 @@ mod timers;
 mod turns;
 mod writer;
 
-pub use memory::{NodeReading, Remembered, SharedMemory, TimeReading, Timer};
+pub use memory::{NodeReading, SharedMemory, Timer};
 pub use process::{Process, cluster_of, uid};
-pub use reader::{Compared, FirstConfiguration, ReadOn, Reader, Unread};
+pub use reader::{Compared, FirstConfiguration, Reader, Unread};
 pub use timers::age;
 pub use writer::{Response, Writer};
 

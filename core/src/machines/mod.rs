@@ -22,55 +22,63 @@ mod tests;
 mod upkeep;
 
 pub use crate::talos::address::{addresses, is_spec_endpoint};
-pub use crate::talos::membership::{health, is_locked_out, is_powered_off, is_running, node_of};
-pub use change::acceptance::needs_subnet_check;
-pub use change::defects::{add_defects, is_known_not_to_boot, needs_controller_log};
-pub use change::reboot::reboot_since;
-pub use change::servers::{needs_server_baseline, needs_server_check};
+pub use crate::talos::membership::{is_locked_out, is_powered_off, is_running, node_of};
+pub(crate) use change::acceptance::needs_subnet_check;
+pub use change::defects::is_known_not_to_boot;
+pub(crate) use change::defects::{add_defects, needs_controller_log};
+pub(crate) use change::reboot::reboot_since;
+pub(crate) use change::servers::{needs_server_baseline, needs_server_check};
 pub use change::settings::first_settings_record;
 pub(crate) use change::tries::risks_only_kubelet;
-pub use change::tries::{may_miss_try, tried_address, tries_api_server, tries_kubelet};
-pub use change::verdict::{needs_failed_patches, needs_render};
-pub use facts::comparison::{Comparison, DryRun, Outcome, Upkeep};
-pub use facts::groups::{
-    Actor, Ages, Declarations, ExtraChecks, Fetched, FirstRender, Others, Requests,
-};
+pub(crate) use change::tries::{may_miss_try, tried_address};
+pub use change::tries::{tries_api_server, tries_kubelet};
+pub(crate) use change::verdict::{needs_failed_patches, needs_render};
+pub use facts::comparison::{Comparison, DryRun};
+pub(crate) use facts::comparison::{Outcome, Upkeep};
+pub use facts::groups::FirstRender;
+pub(crate) use facts::groups::{Actor, Ages, Declarations, ExtraChecks, Fetched, Others, Requests};
 pub use facts::identity::{describe_new_hardware, has_other_parts, is_same, recognise};
 pub use facts::keys::{control_plane_keys, keys_differ, keys_hash};
-pub use facts::moved::{may_have_moved, other_addresses};
+pub(crate) use facts::moved::may_have_moved;
+pub use facts::moved::other_addresses;
 pub use facts::{
-    ControlPlaneSettings, ControllerLog, Discovered, Evidence, Facts, Leader, Reading,
-    RebootProgress, Running, RunningConfiguration, Servers, Stored, Trace, Trial, Waiting,
-    configures_machines, is_rolling, lacks_configuration,
+    ControlPlaneSettings, ControllerLog, Discovered, Evidence, Facts, Leader, Reading, Running,
+    RunningConfiguration, Servers, Stored, Trace, Waiting, configures_machines,
 };
-pub use health::api_server::record_answers;
-pub use health::links::needs_links;
+pub(crate) use facts::{RebootProgress, Trial, is_rolling, lacks_configuration};
+pub(crate) use health::api_server::record_answers;
+pub(crate) use health::links::needs_links;
+pub use health::readiness::NO_POD_NETWORK;
+pub(crate) use health::readiness::needs_node;
 pub(crate) use health::readiness::set_health;
-pub use health::readiness::{NO_POD_NETWORK, needs_node};
-pub use health::servers::needs_servers;
-pub use health::subnets::needs_subnets;
-pub use health::volumes::{has_unready_volumes, needs_volumes};
+pub(crate) use health::servers::needs_servers;
+pub(crate) use health::subnets::needs_subnets;
+pub(crate) use health::volumes::{has_unready_volumes, needs_volumes};
 pub(crate) use hold::Hold;
-pub use joining::bootstrap::needs_evidence;
-pub use joining::installation::{INSTALLER_HAS_RUN, describe_failed_installation};
+pub(crate) use joining::bootstrap::needs_evidence;
+pub use joining::installation::INSTALLER_HAS_RUN;
+pub(crate) use joining::installation::describe_failed_installation;
 pub(crate) use joining::order::is_joining;
 pub use joining::order::{affects_others, is_new, is_waiting, may_be_joining};
 pub use joining::record::{
     BootstrapPlan, ConfigurationOrder, ConfigurationPlan, bootstrapped, configured,
 };
 pub use joining::versions::{install_image, kubernetes_version};
-pub use plan::{Connection, Plan, decide};
+pub use plan::Connection;
+pub(crate) use plan::{Plan, decide};
 pub(crate) use power::{is_left_off, staged_warning};
-pub use rules::{needs_edit, responds_unhealthy};
+pub use rules::needs_edit;
+pub(crate) use rules::responds_unhealthy;
 pub(crate) use status::conditions::derive_conditions;
-pub use status::report::{LONG_WAITS, Report};
-pub use status::{ONLY_WATCHED, first_status, notices};
+pub(crate) use status::report::LONG_WAITS;
+pub use status::report::Report;
+pub use status::{first_status, notices};
 pub(crate) use upkeep::expected;
-pub use upkeep::{
-    ApplyPlan, Change, ConfirmPlan, Intent, Rank, Rollout, Turn, converged, holds_endpoint,
-    is_held_by_gate, may_uncordon, needs_addresses, needs_comparison, needs_dry_run, needs_staged,
-    node_settings, report_gate, report_node_failure, report_operation, report_refusal, report_turn,
-    report_wait,
+pub use upkeep::{ApplyPlan, may_uncordon, node_settings, report_node_failure};
+pub(crate) use upkeep::{
+    ConfirmPlan, Intent, Rank, Rollout, Turn, converged, holds_endpoint, is_held_by_gate,
+    needs_addresses, needs_comparison, needs_dry_run, needs_staged, report_gate, report_operation,
+    report_refusal, report_turn, report_wait,
 };
 
 use std::time::Duration;

@@ -86,7 +86,7 @@ pub fn decide<M, C>(
 
 impl<M, C> Plan<M, C> {
     /// Whether the machine needs nothing but its turn.
-    pub fn wants_turn(&self, facts: &Facts) -> bool {
+    pub(crate) fn wants_turn(&self, facts: &Facts) -> bool {
         let waits = facts
             .upkeep
             .iter()

@@ -123,12 +123,12 @@ impl Entry {
     }
 
     /// Returns the comment after a key whose value starts on the next line.
-    pub fn comment(&self) -> Option<&str> {
+    pub(crate) fn comment(&self) -> Option<&str> {
         Some(self.rest_of_first_line()).filter(|rest| self.key.is_some() && rest.starts_with('#'))
     }
 
     /// Returns the first line without any value on it: the key, and the comment after the key.
-    pub fn key_line(&self) -> &str {
+    pub(crate) fn key_line(&self) -> &str {
         let end = match self.rest_of_first_line() {
             inline if is_blank_or_comment(inline) => self.text.find('\n').unwrap_or(self.value_at),
             _ => self.value_at,
@@ -138,7 +138,7 @@ impl Entry {
 
     /// Returns the fields or items of the entry's value. A null value has none. Returns `None` for
     /// any other value that is not a map or a list.
-    pub fn children(&self) -> Option<Block> {
+    pub(crate) fn children(&self) -> Option<Block> {
         let rest = &self.text[self.value_at..];
         match &self.key {
             None => Block::parse(&(" ".repeat(self.value_at) + rest)),
@@ -165,7 +165,7 @@ impl Entry {
     }
 
     /// Whether the entry's value is `$patch: delete`.
-    pub fn is_deletion(&self) -> bool {
+    pub(crate) fn is_deletion(&self) -> bool {
         self.text.contains("$patch")
             && self
                 .value()
@@ -174,13 +174,13 @@ impl Entry {
 
     /// Returns the entry's unindented lines, with `start` instead of the key and colon, or the
     /// dash.
-    pub fn with_key_replaced(&self, start: &str) -> String {
+    pub(crate) fn with_key_replaced(&self, start: &str) -> String {
         let lines = outdent(&self.text, self.indent);
         start.to_owned() + &lines[self.value_at - self.indent..]
     }
 
     /// Returns the entry's unindented lines.
-    pub fn outdented(&self) -> String {
+    pub(crate) fn outdented(&self) -> String {
         outdent(&self.text, self.indent)
     }
 }

@@ -38,13 +38,13 @@ impl Secrets {
     }
 
     /// Returns the index of the input file that contains each Secret.
-    pub fn file_indices(&self) -> impl Iterator<Item = usize> {
+    pub(crate) fn file_indices(&self) -> impl Iterator<Item = usize> {
         self.objects.iter().map(|(location, _)| location.file)
     }
 
     /// Returns the value that the `spec.secretRef` of a patch refers to. There are several values
     /// if the files have several copies of the Secret, for example in overlays.
-    pub fn values_for(&self, patch: &TalosConfigPatch) -> Vec<SecretValue> {
+    pub(crate) fn values_for(&self, patch: &TalosConfigPatch) -> Vec<SecretValue> {
         let Some(reference) = &patch.spec.secret_ref else {
             return Vec::new();
         };

@@ -17,7 +17,7 @@ use kube::ResourceExt;
 
 /// Whether the machine is the new control plane in an unfinished replacement, and joins etcd before
 /// the old control plane leaves.
-pub fn joins_as_replacement<'a>(
+pub(crate) fn joins_as_replacement<'a>(
     machine: &TalosMachine,
     operations: impl IntoIterator<Item = &'a Parsed<TalosOperation>>,
 ) -> bool {
@@ -78,7 +78,7 @@ fn awaits_trial(operation: &TalosOperation, machine: &TalosMachine) -> bool {
 /// Whether a rollout has begun to work on a machine, and waits before it boots the staged change
 /// [one-test-at-a-time]. It leaves the machine open for a revert, too. The reboot policy does not need
 /// that, because it skips a machine whose objects have changed.
-pub fn waits_before_boot(operation: &TalosOperation, machine: &TalosMachine) -> bool {
+pub(crate) fn waits_before_boot(operation: &TalosOperation, machine: &TalosMachine) -> bool {
     waiting_reason(operation) == Some(CHANGE_PENDING)
         && Kind::of(&operation.spec).is_rollout()
         && !is_policy_reboot(operation)
@@ -92,7 +92,7 @@ pub fn waits_before_boot(operation: &TalosOperation, machine: &TalosMachine) -> 
 
 /// Returns the entry of a machine in the status of `actor`, if `actor` has recorded a call that stops
 /// this machine.
-pub fn entry_with_stop<'a>(
+pub(crate) fn entry_with_stop<'a>(
     machine: &TalosMachine,
     actor: &Actor,
     operations: impl IntoIterator<Item = &'a Parsed<TalosOperation>>,
@@ -121,7 +121,7 @@ pub fn entry_with_stop<'a>(
 
 /// Whether `actor` still expects its machine to return. Until the operation has failed, a machine
 /// that does not respond may just be rebooting.
-pub fn expects_return<'a>(
+pub(crate) fn expects_return<'a>(
     actor: &Actor,
     operations: impl IntoIterator<Item = &'a Parsed<TalosOperation>>,
 ) -> bool {
@@ -136,7 +136,7 @@ pub fn expects_return<'a>(
 
 /// Returns the entry of the completed power-off that has ended the last known boot of a machine
 /// [off-on-purpose].
-pub fn last_power_off<'a>(
+pub(crate) fn last_power_off<'a>(
     machine: &TalosMachine,
     operations: impl IntoIterator<Item = &'a TalosOperation>,
 ) -> Option<&'a MachineOperationStatus> {

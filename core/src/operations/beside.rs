@@ -21,7 +21,7 @@ use ichor_crds::{MachineOperationPhase, MachineOperationStatus, TalosMachine, Ta
 use kube::ResourceExt as _;
 
 /// Returns the name of the operation that has one of these control planes in progress.
-pub fn operation_on<'a>(
+pub(crate) fn operation_on<'a>(
     control_planes: &[Stored],
     operations: impl IntoIterator<Item = &'a TalosOperation>,
 ) -> Option<String> {

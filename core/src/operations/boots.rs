@@ -54,7 +54,7 @@ pub fn open_tests<'a>(
 }
 
 /// Returns the entries of the machines that these operations reboot now, or are about to.
-pub fn rebooting<'a>(
+pub(crate) fn rebooting<'a>(
     operations: &[&'a TalosOperation],
 ) -> impl Iterator<Item = &'a MachineOperationStatus> {
     operations

@@ -9,10 +9,10 @@ mod batch;
 pub mod beside;
 pub mod blocked;
 pub mod boots;
-mod conclude;
+pub(crate) mod conclude;
 mod conflicts;
 mod consent;
-pub mod defragment_policy;
+pub(crate) mod defragment_policy;
 mod endpoint;
 #[cfg(test)]
 mod endpoint_tests;
@@ -22,9 +22,9 @@ mod gone;
 mod guard_tests;
 mod kinds;
 pub mod late_return;
-pub mod manual_action;
+pub(crate) mod manual_action;
 mod notices;
-pub mod policy;
+pub(crate) mod policy;
 pub mod power_policy;
 pub mod preflight;
 pub mod queue;
@@ -50,20 +50,22 @@ pub mod wipe;
 mod withdrawal;
 mod worker_first;
 
-pub use crate::operations::steps::{Halt, Presence, Wait};
+pub(crate) use crate::operations::steps::Wait;
+pub use crate::operations::steps::{Halt, Presence};
 pub use batch::{Turn, machines_to_read, next, replans, worked_on};
-pub use conclude::{Plan, RequestPlan, conclude, halted};
-pub use conflicts::{
-    awaits_endpoint, holds_back, holds_configurations, is_over, is_restoring, machines_of,
-    may_act_on, unfinished_cilium_upgrade, waits_for,
+pub use conclude::{Plan, conclude, halted};
+pub(crate) use conflicts::{
+    awaits_endpoint, holds_back, holds_configurations, unfinished_cilium_upgrade,
 };
+pub use conflicts::{is_over, is_restoring, machines_of, may_act_on, waits_for};
 pub(crate) use entry::interrupted;
 pub use entry::{Entry, entry, has_ended, is_old};
 pub use gone::{remove_if_gone, remove_unreachable_command};
 pub use kinds::{
-    Batch, Class, Holds, Kind, NodeAction, Procedure, Request, Scope, SnapshotTime, Start, Verb,
-    blocks, stage_titles, step_label,
+    Batch, Holds, Kind, NodeAction, Procedure, Request, Start, Verb, blocks, stage_titles,
+    step_label,
 };
+pub(crate) use kinds::{Class, SnapshotTime};
 pub use notices::{deletion, notices};
 pub use record::answered;
 pub use removal::{with_new_address, with_removal_condition, without_removal_condition};
@@ -72,7 +74,7 @@ pub use rules::wait_for_pause;
 pub(crate) use status::PAUSE_REASONS;
 pub use status::was_not_asked;
 pub use transition::{has_had_effect, has_installed, needs_lock, only_reboot, outstanding_calls};
-pub use withdrawal::was_withdrawn;
+pub(crate) use withdrawal::was_withdrawn;
 
 use crate::Next;
 use crate::common::time::elapsed;

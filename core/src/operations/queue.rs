@@ -12,18 +12,18 @@ use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
 
 /// Returns the key by which operations are ordered: the creation time, and then the name.
-pub fn order_key(operation: &TalosOperation) -> (Option<Timestamp>, String) {
+pub(crate) fn order_key(operation: &TalosOperation) -> (Option<Timestamp>, String) {
     let created = operation.metadata.creation_timestamp.as_ref();
     (created.map(|time| time.0), operation.name_any())
 }
 
 /// Returns `status.wait.reason`. An operation that has failed does not wait.
-pub fn waiting_reason(operation: &TalosOperation) -> Option<&str> {
+pub(crate) fn waiting_reason(operation: &TalosOperation) -> Option<&str> {
     Some(&operation.status.as_ref()?.wait.as_ref()?.reason)
 }
 
 /// Whether an operation waits for a maintenance window, or is queued behind an older rollout.
-pub fn is_scheduled(operation: &TalosOperation) -> bool {
+pub(crate) fn is_scheduled(operation: &TalosOperation) -> bool {
     matches!(waiting_reason(operation), Some(OUTSIDE_WINDOW | QUEUED))
 }
 

@@ -2,14 +2,15 @@
 
 use crate::Next;
 use crate::cluster::etcd::Etcd;
+use crate::operations::conclude::RequestPlan;
 use crate::operations::steps::tests::{Fake, decided, succeeded};
 use crate::operations::steps::{
     self, Action, Change, NodeDeletion, Progress, SignsOfLife, State, Step, Task,
 };
 use crate::operations::tests::{SETTINGS, at, begun, snapshot};
 use crate::operations::{
-    CONSENT, Entry, OperationFacts, Report, RequestPlan, Settings, Turn, conclude, entry as enter,
-    next, with_new_address, with_removal_condition, without_removal_condition,
+    CONSENT, Entry, OperationFacts, Report, Settings, Turn, conclude, entry as enter, next,
+    with_new_address, with_removal_condition, without_removal_condition,
 };
 use crate::talos::calls::{Cause, EtcdAnswer, Order, Power};
 use ichor_crds::conditions::machine::CLUSTER_SHUTTING_DOWN;

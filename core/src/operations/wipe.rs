@@ -26,7 +26,7 @@ pub fn guards_resume(spec: &TalosOperationSpec, stage: Option<&str>) -> bool {
 
 /// Whether an operation will wipe something, but has not made its first destructive call yet. Until
 /// then, it can be cancelled without any loss.
-pub fn is_yet_to_begin(operation: &TalosOperation) -> bool {
+pub(crate) fn is_yet_to_begin(operation: &TalosOperation) -> bool {
     let kind = Kind::of(&operation.spec);
     let stage = stage_of(operation);
     if !guards_resume(&operation.spec, stage) {

@@ -55,7 +55,7 @@ impl fmt::Display for Standing {
 
 impl Inventory {
     /// Compares the versions and the image of a machine with the specs.
-    pub fn spec_match(&self, name: &str) -> SpecMatch {
+    pub(crate) fn spec_match(&self, name: &str) -> SpecMatch {
         let Some(machine) = self.machines.get(name) else {
             return SpecMatch::VersionsNotRead;
         };

@@ -54,7 +54,7 @@ impl Warning {
             .collect()
     }
 
-    pub fn disk_pressure() -> Self {
+    pub(crate) fn disk_pressure() -> Self {
         Self {
             kind: DISK_PRESSURE,
             reason: DISK_PRESSURE.to_owned(),
@@ -65,7 +65,7 @@ impl Warning {
 
     /// Returns the words that lists show instead of "up to date". Returns `None` if the warning
     /// does not make the machine degraded.
-    pub fn degraded_label(&self) -> Option<&'static str> {
+    pub(crate) fn degraded_label(&self) -> Option<&'static str> {
         match (self.kind, self.reason.as_str()) {
             (CONTROLLER_WARNING, BREAKS_NEXT_BOOT) | (OUTSIDE_SUBNETS, _) => Some("may not boot"),
             (VOLUME_FAILED, VOLUMES_NOT_READ) => Some("volumes not known"),

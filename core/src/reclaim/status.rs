@@ -60,7 +60,7 @@ impl Draft {
 
     /// Reports that the machine is being inspected.
     #[must_use]
-    pub fn inspecting(mut self) -> Self {
+    pub(crate) fn inspecting(mut self) -> Self {
         if self.status.phase == ReclaimPhase::Pending {
             self.status.phase = ReclaimPhase::Inspecting;
         }
@@ -85,7 +85,7 @@ impl Draft {
 
     /// Reports what a person still has to type.
     #[must_use]
-    pub fn awaiting(mut self, consent: &Consent) -> Self {
+    pub(crate) fn awaiting(mut self, consent: &Consent) -> Self {
         self.status.phase = ReclaimPhase::AwaitingConfirmation;
         let message = match consent {
             Consent::Missing => "type the machine's UUID into spec.confirmUUID to wipe it".to_owned(),
@@ -108,7 +108,7 @@ impl Draft {
 
     /// Stores the time at which the consent was complete. A time that is already stored does not change.
     #[must_use]
-    pub fn consented(mut self, since: Timestamp) -> Self {
+    pub(crate) fn consented(mut self, since: Timestamp) -> Self {
         self.status.consented_at.get_or_insert(Time(since));
         self.clear(UUID_MISMATCH);
         self.clear(WAITING);
@@ -163,7 +163,7 @@ impl Draft {
 
     /// Stores the result of checking the machine after the record.
     #[must_use]
-    pub fn watched(mut self, progress: ReclaimProgress, overdue: Option<&str>) -> Self {
+    pub(crate) fn watched(mut self, progress: ReclaimProgress, overdue: Option<&str>) -> Self {
         let stopped = progress.stopped_at.is_some();
         self.status.phase = if stopped {
             ReclaimPhase::AwaitingMaintenance

@@ -78,7 +78,7 @@ impl ReadFailure {
 }
 
 /// Returns the installation on this boot of a machine, unless it has failed. The next boot starts its image.
-pub fn installation_on<'a>(
+pub(crate) fn installation_on<'a>(
     machine: &'a TalosMachine,
     boot: Option<&String>,
 ) -> Option<&'a InstallationRecord> {
@@ -87,7 +87,7 @@ pub fn installation_on<'a>(
 }
 
 /// Whether the installer may still be running on this boot.
-pub fn is_installing(machine: &TalosMachine, boot: Option<&String>) -> bool {
+pub(crate) fn is_installing(machine: &TalosMachine, boot: Option<&String>) -> bool {
     installation_on(machine, boot).is_some_and(|record| record.completed_at.is_none())
 }
 

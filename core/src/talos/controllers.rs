@@ -267,7 +267,7 @@ impl Failed {
 
     /// Whether these differences edit or remove a setting that the controller reads. Only the next
     /// boot shows whether they correct the failure.
-    pub fn may_be_corrected_by(&self, differences: &[Difference]) -> bool {
+    pub(crate) fn may_be_corrected_by(&self, differences: &[Difference]) -> bool {
         let Purpose::Start(part) = self.purpose else {
             return false;
         };

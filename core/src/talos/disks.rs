@@ -85,7 +85,7 @@ pub fn select<'a>(install: &Install, disks: &'a [Disk]) -> Result<&'a Disk, Stri
 }
 
 /// Whether `install` selects the disk from which Talos runs, and no other.
-pub fn selects_system_disk(install: &Install, disks: &[Disk]) -> bool {
+pub(crate) fn selects_system_disk(install: &Install, disks: &[Disk]) -> bool {
     let mut matching = disks.iter().filter(|disk| matches(install, disk));
     matching.next().is_some_and(|disk| disk.has_talos) && matching.next().is_none()
 }
@@ -118,7 +118,7 @@ pub fn stable_install(disk: &Disk, disks: &[Disk]) -> Option<Install> {
 
 /// Returns a disk selector that matches only this disk, also after a reboot, when its path may be that of another disk. `None` if the disk
 /// cannot be distinguished from another one.
-pub fn stable_selector(disk: &Disk, disks: &[Disk]) -> Option<BTreeMap<String, String>> {
+pub(crate) fn stable_selector(disk: &Disk, disks: &[Disk]) -> Option<BTreeMap<String, String>> {
     let hardware = &disk.hardware;
     let size = hardware.size.map(|bytes| bytes.to_string());
     let candidates = [

@@ -5,14 +5,14 @@ use crate::talos::readyz::{Answer, Probe};
 use ichor_crds::{Acceptance, EtcdAlarm, EtcdDatabase};
 
 /// The message for a control plane whose etcd has no quorum, or is cut off from the quorum.
-pub const NO_LEADER: &str = "the etcd member on the machine has no leader";
+pub(crate) const NO_LEADER: &str = "the etcd member on the machine has no leader";
 
 /// The message for a control plane whose API server may never have started. Without an API server,
 /// the kubelet cannot report its Node either.
 pub const API_SERVER_UNSEEN: &str = "nothing shows that the API server on the machine works: it does not respond, Talos has no status of it, and the Node has not reported";
 
 /// The remedy for an API server that does not start.
-pub const API_SERVER_LOG: &str = "If this lasts, find its container with talosctl containers -k, read its log with talosctl logs -k CONTAINER, and \
+pub(crate) const API_SERVER_LOG: &str = "If this lasts, find its container with talosctl containers -k, read its log with talosctl logs -k CONTAINER, and \
                                   correct its settings with a patch. When the machine has that, run talosctl service kubelet restart";
 
 /// The readings that show whether a machine works. The default is a healthy worker.
@@ -114,7 +114,7 @@ impl Health {
     }
 
     /// Whether etcd has the alarm CORRUPT.
-    pub fn is_corrupt(&self) -> bool {
+    pub(crate) fn is_corrupt(&self) -> bool {
         self.database
             .iter()
             .flat_map(|database| &database.alarms)
@@ -123,14 +123,14 @@ impl Health {
 
     /// Whether there is no sign that the machine's API server works: it has not responded as ready,
     /// Talos has no status of it, and the Node has not reported since the boot.
-    pub fn is_api_server_unseen(&self) -> bool {
+    pub(crate) fn is_api_server_unseen(&self) -> bool {
         self.api_server == ApiServer::Unknown
             && !self.has_answered()
             && self.node == Node::Unreported
     }
 
     /// Whether the machine's API server has responded that it is ready.
-    pub fn has_answered(&self) -> bool {
+    pub(crate) fn has_answered(&self) -> bool {
         self.readyz
             .as_ref()
             .is_some_and(|probe| probe.answer == Answer::Ready)
@@ -144,7 +144,7 @@ impl Health {
     /// Returns the entries of `spec.accept` with which a person confirms that the ports of
     /// unreachable API servers were closed on purpose. The list is empty while Talos reports a
     /// fault of etcd or of the API server, because a closed port would not explain that fault.
-    pub fn closed_ports(&self) -> Vec<Acceptance> {
+    pub(crate) fn closed_ports(&self) -> Vec<Acceptance> {
         let may_run = matches!(self.api_server, ApiServer::Ready | ApiServer::Unknown);
         if self.etcd != Etcd::Member || !may_run {
             return Vec::new();
@@ -156,7 +156,7 @@ impl Health {
     }
 
     /// Says why the endpoint of the cluster does not work.
-    pub fn endpoint_problem(&self) -> Option<String> {
+    pub(crate) fn endpoint_problem(&self) -> Option<String> {
         self.endpoint.as_ref()?.problem()
     }
 
@@ -194,12 +194,12 @@ impl Health {
     }
 
     /// Whether the machine passes the health check. The endpoint of the cluster is ignored.
-    pub fn is_good(&self) -> bool {
+    pub(crate) fn is_good(&self) -> bool {
         self.outage().is_none() && self.node == Node::Ready && self.has_no_talos_fault()
     }
 
     /// Whether the only problem is a Node that is not ready, as is usual without a pod network.
-    pub fn may_lack_only_pod_network(&self) -> bool {
+    pub(crate) fn may_lack_only_pod_network(&self) -> bool {
         let serves = self.outage().is_none() && self.endpoint_problem().is_none();
         serves && self.has_no_talos_fault() && matches!(self.node, Node::NotReady(_))
     }

@@ -39,7 +39,7 @@ pub fn reports_placeholder(system_uuid: &str, machine_id: &str) -> bool {
 
 /// Says how a board gets a UUID of its own. `address` is `None` in maintenance mode, where Talos lets no client write to META. The Node keeps
 /// the old UUID after an override in META, so Ichor can drain it only if that is a known placeholder [distrust-shared-uuids].
-pub fn new_uuid_advice(identity: &MachineIdentity, address: Option<&str>) -> String {
+pub(crate) fn new_uuid_advice(identity: &MachineIdentity, address: Option<&str>) -> String {
     let is_distinctive = identity
         .system_uuid()
         .is_some_and(SystemUuid::is_distinctive);
@@ -57,7 +57,7 @@ pub fn new_uuid_advice(identity: &MachineIdentity, address: Option<&str>) -> Str
 }
 
 /// Returns an address in its canonical form. Any other text is returned unchanged.
-pub fn canonical(address: &str) -> String {
+pub(crate) fn canonical(address: &str) -> String {
     address
         .parse::<NodeAddress>()
         .map_or_else(|_| address.to_owned(), |address| address.to_string())
@@ -82,14 +82,14 @@ const PLACEHOLDERS: [&str; 14] = [
 ];
 
 /// Whether a machine has this MAC address.
-pub fn has_mac(identity: &MachineIdentity, mac: &str) -> bool {
+pub(crate) fn has_mac(identity: &MachineIdentity, mac: &str) -> bool {
     let mut macs = identity.macs.iter();
     macs.any(|own| own.eq_ignore_ascii_case(mac))
 }
 
 /// Returns the strongest evidence that the machine `seen` at `address` is this approved one. `shared` has the MAC addresses that several
 /// approved machines have, such as those of cheap adapters. They only count together with the serial number.
-pub fn sign(
+pub(crate) fn sign(
     machine: &TalosMachine,
     seen: &ReclaimInspection,
     address: &str,

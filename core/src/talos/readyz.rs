@@ -204,7 +204,7 @@ impl Probe {
     }
 
     /// Whether the server has responded before but does not now, as if its port had been closed.
-    pub fn is_lost(&self) -> bool {
+    pub(crate) fn is_lost(&self) -> bool {
         self.question.needs_answer && matches!(self.answer, Answer::Missing(_))
     }
 

@@ -40,7 +40,7 @@ impl Nodes {
 
     /// Runs the built-in checks of Longhorn and Rook, and returns their problems. A status that was
     /// last updated before `returned_at` counts as a problem.
-    pub async fn storage_problems(
+    pub(crate) async fn storage_problems(
         &self,
         returned_at: Option<Timestamp>,
     ) -> Result<Vec<Problem>, AccessRefused> {
@@ -63,7 +63,7 @@ impl Nodes {
     }
 
     /// Whether the CRDs of Longhorn or Rook are installed in the cluster.
-    pub async fn has_storage(&self) -> Result<bool, AccessRefused> {
+    pub(crate) async fn has_storage(&self) -> Result<bool, AccessRefused> {
         // Skip the preset that checks a built-in kind, which every cluster has. Among the presets,
         // only the API versions of CRDs contain a dot.
         let custom_kinds = PRESETS

@@ -136,7 +136,7 @@ impl Nodes {
 
     /// Reads the facts that decide whether a Helm Job may start, and creates a kubeconfig for the
     /// Job.
-    pub async fn before_helm(
+    pub(crate) async fn before_helm(
         &self,
         bundle: &SecretsBundle,
         endpoint: &str,
@@ -178,7 +178,7 @@ impl Nodes {
 
     /// Reads the state of the Helm Job `name`. If the Job no longer exists, reads which Job
     /// deployed the current release.
-    pub async fn helm_run(&self, name: &str) -> Result<HelmRun, AccessRefused> {
+    pub(crate) async fn helm_run(&self, name: &str) -> Result<HelmRun, AccessRefused> {
         if let Some(job) = self.helm_job(name).await? {
             return Ok(HelmRun::Job(job));
         }

@@ -372,7 +372,7 @@ impl Nodes {
     }
 
     /// Whether the API server answers at all. An error is an answer, too.
-    pub async fn answers(&self) -> bool {
+    pub(crate) async fn answers(&self) -> bool {
         let request = Request::new(NODES).get("any", &GetParams::default());
         self.send(request).await.is_ok()
     }

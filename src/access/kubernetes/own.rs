@@ -78,7 +78,7 @@ pub(super) enum Cordon {
 impl OwnNode {
     /// Compares the boot ID that the machine has just reported, which replaces a placeholder UUID.
     #[must_use]
-    pub fn on_boot(mut self, boot_id: Option<&str>) -> Self {
+    pub(crate) fn on_boot(mut self, boot_id: Option<&str>) -> Self {
         if self.proof == Proof::None && !self.boot_id.is_empty() && boot_id == Some(&self.boot_id) {
             self.proof = Proof::Boot;
         }
@@ -97,7 +97,7 @@ impl OwnNode {
     }
 
     /// Whether its kubelet reports that the Node is ready.
-    pub fn is_ready(&self) -> bool {
+    pub(crate) fn is_ready(&self) -> bool {
         self.is_ready
     }
 }

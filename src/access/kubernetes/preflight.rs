@@ -29,7 +29,7 @@ const PAGE_SIZE: u32 = 250;
 
 impl Nodes {
     /// Reads which Nodes accept Pods, and which Pods would block the drains of a plan.
-    pub async fn drain_readings(
+    pub(crate) async fn drain_readings(
         &self,
         facts: &Facts<'_>,
     ) -> (Reading<Capacity>, Reading<Vec<Obstacle>>) {
@@ -51,7 +51,7 @@ impl Nodes {
     /// Finds the last replicas of Longhorn volumes and the single instances of CloudNativePG
     /// databases on the Nodes that a plan drains. Their operators guard them by blocking the drain.
     /// Reading their objects requires an administrator's access.
-    pub async fn guards(&self, facts: &Facts<'_>) -> Result<Vec<Guard>, AccessRefused> {
+    pub(crate) async fn guards(&self, facts: &Facts<'_>) -> Result<Vec<Guard>, AccessRefused> {
         let batches: Vec<_> = facts.drains().into_iter().map(|(_, nodes)| nodes).collect();
         let is_drained = |node: &str| batches.iter().flatten().any(|drained| drained == node);
         let (inventory, databases) = tokio::try_join!(
@@ -88,7 +88,7 @@ impl Nodes {
 
     /// Lists the schedulable Nodes by their health. The listing stops as soon as more than
     /// `drained` Nodes accept Pods, so its cost does not grow with the cluster.
-    pub async fn capacity(&self, drained: usize) -> Result<Capacity, AccessRefused> {
+    pub(crate) async fn capacity(&self, drained: usize) -> Result<Capacity, AccessRefused> {
         let page =
             u32::try_from(drained).map_or(PAGE_SIZE, |nodes| PAGE_SIZE.min(nodes + SPARE_NODES));
         let params = ListParams::default()

@@ -19,7 +19,7 @@ const APIS_MAX: usize = 1024;
 impl Nodes {
     /// Lists the APIs that `release` removes and that are still in use. An API is in use if it has
     /// objects, or if a client has requested it from the API server that responds at the endpoint.
-    pub async fn removed_apis(&self, release: Minor) -> Result<Vec<String>, AccessRefused> {
+    pub(crate) async fn removed_apis(&self, release: Minor) -> Result<Vec<String>, AccessRefused> {
         let requested = tokio::time::timeout(METRICS_TIMEOUT, self.requested_apis(release)).await;
         let mut found =
             requested.unwrap_or_else(|_| Err(self.unavailable("the metrics take too long")))?;

@@ -39,7 +39,7 @@ impl Nodes {
     /// Tells each Ichor in the cluster that etcd was restored, by writing the Lease [`MARK_LEASE`]
     /// into its namespace. Then deletes the controller's Pods, because a controller reads this
     /// Lease only when it becomes the leader.
-    pub async fn mark_restore(&self) -> Result<(), AccessRefused> {
+    pub(crate) async fn mark_restore(&self) -> Result<(), AccessRefused> {
         let by_name = ListParams::default().fields("metadata.name=ichor-controller");
         let leaders = self
             .list_ids("/apis/coordination.k8s.io/v1/leases", by_name)
@@ -65,7 +65,10 @@ impl Nodes {
     }
 
     /// Returns the names of the Nodes whose last heartbeat is older than `since`.
-    pub async fn silent_nodes(&self, since: Timestamp) -> Result<Vec<String>, AccessRefused> {
+    pub(crate) async fn silent_nodes(
+        &self,
+        since: Timestamp,
+    ) -> Result<Vec<String>, AccessRefused> {
         let name_if_silent = |lease: Lease| {
             let name = lease.metadata.name.filter(|name| is_object_name(name))?;
             (lease.spec?.renew_time?.0 < since).then_some(name)
@@ -77,7 +80,7 @@ impl Nodes {
 
     /// Deletes the Pods of kube-proxy, the pod network and the DNS, so that their controllers
     /// replace them.
-    pub async fn restart_network(&self) -> Result<(), AccessRefused> {
+    pub(crate) async fn restart_network(&self) -> Result<(), AccessRefused> {
         self.delete_pods(&format!("k8s-app in ({})", NETWORK_APPS.join(",")))
             .await
     }

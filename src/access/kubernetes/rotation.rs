@@ -42,7 +42,7 @@ fn resource(kind: WorkloadKind) -> &'static str {
 impl Nodes {
     /// Returns the time of the last heartbeat of a Node's kubelet, or `None` if it has never sent
     /// one.
-    pub async fn heartbeat(&self, node: &str) -> Result<Option<Timestamp>, AccessRefused> {
+    pub(crate) async fn heartbeat(&self, node: &str) -> Result<Option<Timestamp>, AccessRefused> {
         if !is_object_name(node) {
             return Ok(None);
         }
@@ -53,7 +53,7 @@ impl Nodes {
 
     /// Reads which namespaces do not yet give the CA `certificate` to new Pods, and which network
     /// workloads have been restarted with the time `restarted_at`.
-    pub async fn network_pods(
+    pub(crate) async fn network_pods(
         &self,
         certificate: &str,
         restarted_at: Timestamp,
@@ -66,7 +66,7 @@ impl Nodes {
 
     /// Restarts the Pods of workloads like `kubectl rollout restart`. A second call with the same
     /// time changes nothing.
-    pub async fn restart_workloads(
+    pub(crate) async fn restart_workloads(
         &self,
         workloads: &[Workload],
         restarted_at: Timestamp,

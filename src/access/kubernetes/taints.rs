@@ -54,7 +54,10 @@ struct WholeSpec {
 impl Nodes {
     /// Returns the Nodes to which [`Self::add_taint`] has added the taint `key`, as a map from name
     /// to UID.
-    pub async fn tainted(&self, key: &str) -> Result<BTreeMap<String, String>, AccessRefused> {
+    pub(crate) async fn tainted(
+        &self,
+        key: &str,
+    ) -> Result<BTreeMap<String, String>, AccessRefused> {
         let keep = |node: object::Node| {
             is_object_name(&node.metadata.name).then_some((node.metadata.name, node.metadata.uid))
         };
@@ -66,7 +69,7 @@ impl Nodes {
 
     /// Adds a `PreferNoSchedule` taint to a Node. Also adds a label with the same key, because
     /// Nodes can be selected by labels but not by taints.
-    pub async fn add_taint(&self, node: &OwnNode, key: &str) -> Result<(), AccessRefused> {
+    pub(crate) async fn add_taint(&self, node: &OwnNode, key: &str) -> Result<(), AccessRefused> {
         self.check_unique(node).await?;
         self.edit_node(&node.name, &node.uid, |whole| {
             whole.metadata.labels.insert(key.to_owned(), YES.to_owned());
@@ -81,7 +84,7 @@ impl Nodes {
     }
 
     /// Removes the taint and the label that [`Self::add_taint`] has added.
-    pub async fn remove_taint(
+    pub(crate) async fn remove_taint(
         &self,
         name: &str,
         uid: &str,

@@ -60,7 +60,7 @@ impl Listing {
 
 impl Nodes {
     /// Lists all Nodes with their system UUIDs, and which of them have disk pressure.
-    pub async fn node_list(&self) -> Result<NodeList, AccessRefused> {
+    pub(crate) async fn node_list(&self) -> Result<NodeList, AccessRefused> {
         /// Maximum number of addresses that are kept for one Node.
         const ADDRESSES_MAX: usize = 8;
         let mut full = Vec::new();

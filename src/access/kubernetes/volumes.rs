@@ -23,7 +23,7 @@ const OBJECTS_MAX: usize = 100_000;
 impl Nodes {
     /// Determines which data of the cluster a wipe would destroy. `external_drivers` is
     /// `spec.externalStorageDrivers` of the cluster.
-    pub async fn impact(
+    pub(crate) async fn impact(
         &self,
         wipe: &Wipe,
         external_drivers: &[String],
@@ -58,7 +58,7 @@ impl Nodes {
     }
 
     /// Lists the claims whose volumes a CSI driver mounts.
-    pub async fn csi_claims(&self) -> Result<BTreeSet<String>, AccessRefused> {
+    pub(crate) async fn csi_claims(&self) -> Result<BTreeSet<String>, AccessRefused> {
         let claim = |volume: PersistentVolume| volume.csi_claim();
         let claims = self.list_all(
             VOLUMES_PATH,
@@ -115,7 +115,10 @@ impl Nodes {
     }
 
     /// Finds Longhorn's own Node object for the Kubernetes Node `name`.
-    pub async fn longhorn_node(&self, name: &str) -> Result<Option<LonghornNode>, AccessRefused> {
+    pub(crate) async fn longhorn_node(
+        &self,
+        name: &str,
+    ) -> Result<Option<LonghornNode>, AccessRefused> {
         let nodes = self.list_longhorn::<LonghornNode>("Node").await?;
         Ok(nodes
             .into_iter()
@@ -133,7 +136,7 @@ impl Nodes {
     }
 
     /// Withdraws the request of [`Self::evacuate`], and restores the node's scheduling setting.
-    pub async fn end_evacuation(
+    pub(crate) async fn end_evacuation(
         &self,
         node: &LonghornNode,
         was_schedulable: bool,
@@ -147,7 +150,10 @@ impl Nodes {
 
     /// Deletes Longhorn's node of a wiped machine, so that Longhorn accepts the machine's new disk
     /// under the same name. Longhorn rejects the deletion while the node has replicas.
-    pub async fn delete_longhorn_node(&self, node: &LonghornNode) -> Result<(), AccessRefused> {
+    pub(crate) async fn delete_longhorn_node(
+        &self,
+        node: &LonghornNode,
+    ) -> Result<(), AccessRefused> {
         let request = node_requests(node).delete(&node.metadata.name, &DeleteParams::default());
         match self.write(request).await? {
             (status, _) if status.is_success() || status == StatusCode::NOT_FOUND => Ok(()),

@@ -16,7 +16,7 @@ use std::collections::BTreeSet;
 
 impl Nodes {
     /// Reads the workloads that `mark_if_available` has labelled for an operation.
-    pub async fn rollouts(&self, operation: &str) -> Result<Vec<Rollout>, AccessRefused> {
+    pub(crate) async fn rollouts(&self, operation: &str) -> Result<Vec<Rollout>, AccessRefused> {
         let mut rollouts = Vec::new();
         for (kind, resource) in KINDS {
             let path = format!("/apis/apps/v1/{resource}");

@@ -10,7 +10,7 @@ mod s3;
 mod tests;
 mod unpack;
 
-pub use pack::{Packing, encrypt};
+pub use pack::encrypt;
 pub use s3::Bucket;
 pub use unpack::{Identities, Packed, WrongKey};
 

@@ -57,7 +57,9 @@ fn secret_remover(sent: &Rendered) -> impl Fn(&str) -> String {
 impl Machine {
     /// Reads the configuration that the machine runs, and returns its hash and its content. Returns
     /// `None` if the machine has no configuration that Ichor can parse.
-    pub async fn current_configuration(&self) -> Result<Option<(String, Config)>, ReadError> {
+    pub(crate) async fn current_configuration(
+        &self,
+    ) -> Result<Option<(String, Config)>, ReadError> {
         let text = self.connection.configuration().await?;
         Ok(text.and_then(|text| Some((hash(&text), Config::parse(&text).ok()?))))
     }
@@ -70,7 +72,7 @@ impl Machine {
 
     /// Reads the hash of the configuration for the machine's next boot. Returns `None` if Talos
     /// does not return that configuration.
-    pub async fn next_configuration(&self) -> Result<Option<String>, ReadError> {
+    pub(crate) async fn next_configuration(&self) -> Result<Option<String>, ReadError> {
         let text = self.connection.next_configuration().await?;
         Ok(text.as_deref().map(hash))
     }
@@ -105,7 +107,7 @@ impl Machine {
 
     /// Sends a configuration in try mode: Talos reverts it after `timeout` unless it is confirmed
     /// [try-network-changes].
-    pub async fn try_out(&self, rendered: &Rendered, timeout: Duration) -> Applied {
+    pub(crate) async fn try_out(&self, rendered: &Rendered, timeout: Duration) -> Applied {
         let text = rendered.text().as_bytes();
         let sent = self.connection.try_configuration(text, timeout);
         Applied::new(sent.await, rendered, "the configuration to try")

@@ -76,7 +76,7 @@ impl Machines {
 
 impl Machine {
     /// Reads the text of the configuration that the machine runs.
-    pub async fn configuration_text(&self) -> Result<Option<Rendered>, ReadError> {
+    pub(crate) async fn configuration_text(&self) -> Result<Option<Rendered>, ReadError> {
         Ok(self
             .connection
             .configuration()

@@ -32,7 +32,7 @@ const UNREADABLE: &str = "Talos's log controller-runtime or the configuration ca
 
 impl Machine {
     /// Compares the subnets in the running configuration with the addresses of the machine.
-    pub async fn subnets(&self, machine: &TalosMachine) -> Subnets {
+    pub(crate) async fn subnets(&self, machine: &TalosMachine) -> Subnets {
         let Ok(Some((_, running))) = self.current_configuration().await else {
             return Subnets::Unread;
         };
@@ -47,7 +47,7 @@ impl Machine {
     }
 
     /// Reads from Talos's log `controller-runtime` which controllers fail.
-    pub async fn controller_log(&self) -> ControllerLog {
+    pub(crate) async fn controller_log(&self) -> ControllerLog {
         match timeout(READ_TIMEOUT, failed_controllers(&self.connection)).await {
             Ok(Ok(failed)) => ControllerLog::Read(failed),
             Ok(Err(error)) => {

@@ -20,12 +20,12 @@ use std::net::{IpAddr, SocketAddr};
 
 impl Machine {
     /// Reads since when the kubelet has been healthy with the current settings.
-    pub async fn kubelet_healthy_since(&self) -> Result<Option<Timestamp>, ReadError> {
+    pub(crate) async fn kubelet_healthy_since(&self) -> Result<Option<Timestamp>, ReadError> {
         Ok(self.connection.kubelet_healthy_since().await?)
     }
 
     /// Checks whether the machine reaches a name server.
-    pub async fn name_servers(&self) -> Servers {
+    pub(crate) async fn name_servers(&self) -> Servers {
         match self.connection.lacks_name_server().await {
             Ok(true) => Servers::Silent,
             Ok(false) => Servers::Responding,
@@ -34,7 +34,7 @@ impl Machine {
     }
 
     /// Compares the links of the machine with those in its configuration.
-    pub async fn links(&self) -> Result<Option<Links>, ReadError> {
+    pub(crate) async fn links(&self) -> Result<Option<Links>, ReadError> {
         let links = read_links(&self.connection).await?;
         let configuration = self.current_configuration().await?;
         Ok(configuration.map(|(_, config)| Links::of(&config, &links)))

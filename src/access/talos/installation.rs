@@ -24,7 +24,7 @@ const INSTALLED_TEXT: &str = "install successful";
 
 impl Machine {
     /// Returns the error of the first installation on this boot, without secrets.
-    pub async fn installation_error(&self) -> Result<Option<String>, ReadError> {
+    pub(crate) async fn installation_error(&self) -> Result<Option<String>, ReadError> {
         Ok(installation_error(&self.connection).await?)
     }
 }

@@ -69,7 +69,7 @@ pub struct Machine {
 
 impl Machine {
     /// Whether it was dialled directly although the talosconfig has a proxy.
-    pub fn proxy_not_used(&self) -> bool {
+    pub(crate) fn proxy_not_used(&self) -> bool {
         self.access.proxy
     }
 

@@ -44,7 +44,7 @@ impl Machine {
     }
 
     /// Reads the control planes that the machine has discovered in its cluster. It lists itself, too.
-    pub async fn discovered(&self) -> Result<Vec<Discovered>, ReadError> {
+    pub(crate) async fn discovered(&self) -> Result<Vec<Discovered>, ReadError> {
         let all = self.connection.cluster_members().await?.into_iter();
         let all = all.filter(|member| member.control_plane);
         let all = all.map(|member| Discovered {
@@ -55,7 +55,7 @@ impl Machine {
     }
 
     /// Whether the data directory of etcd has files or cannot be read.
-    pub async fn may_have_etcd_data(&self) -> bool {
+    pub(crate) async fn may_have_etcd_data(&self) -> bool {
         !matches!(Box::pin(self.connection.is_etcd_empty()).await, Ok(true))
     }
 

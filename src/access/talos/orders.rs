@@ -45,7 +45,7 @@ impl Machine {
     }
 
     /// Reads the names of the volumes under `/var/mnt` that a reset keeps.
-    pub async fn kept_mounts(&self) -> Result<Vec<String>, ReadError> {
+    pub(crate) async fn kept_mounts(&self) -> Result<Vec<String>, ReadError> {
         Ok(mounts(left(&self.connection.volumes().await?)))
     }
 
@@ -57,12 +57,12 @@ impl Machine {
     }
 
     /// Reads the kernel command line of the machine.
-    pub async fn kernel_command_line(&self) -> Result<String, ReadError> {
+    pub(crate) async fn kernel_command_line(&self) -> Result<String, ReadError> {
         Ok(self.connection.kernel_command_line().await?)
     }
 
     /// Reads the installation settings from the machine's configuration.
-    pub async fn install_settings(&self) -> Result<InstallSettings, ReadError> {
+    pub(crate) async fn install_settings(&self) -> Result<InstallSettings, ReadError> {
         let text = self.connection.configuration().await?;
         let why = "the machine has not returned a configuration that Ichor can read";
         text.and_then(|text| InstallSettings::of(&text))
@@ -71,7 +71,7 @@ impl Machine {
 
     /// Ends the reading of the machine, and returns the proof that an order needs. The proof
     /// expires after a few seconds.
-    pub fn into_fresh(self) -> Fresh {
+    pub(crate) fn into_fresh(self) -> Fresh {
         Fresh::new(self.connection, self.lock)
     }
 }

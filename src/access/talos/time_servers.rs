@@ -17,7 +17,7 @@ pub(super) const TIME_CHECK_TIMEOUT: Duration = Duration::from_secs(40);
 impl Machine {
     /// Checks whether the machine reaches a time server. One query is enough for servers that
     /// `were_silent` at the last check.
-    pub async fn time_servers(&self, were_silent: bool) -> Servers {
+    pub(crate) async fn time_servers(&self, were_silent: bool) -> Servers {
         let queries = if were_silent { 1 } else { TIME_QUERIES };
         match timeout(TIME_CHECK_TIMEOUT, stay_silent(&self.connection, queries)).await {
             Ok(Ok(true)) => Servers::Silent,

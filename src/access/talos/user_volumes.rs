@@ -24,7 +24,7 @@ const USER_VOLUME_PREFIX: &str = "u-";
 impl Machine {
     /// Checks the volumes that the machine's configuration declares, and returns those that do not
     /// work. Returns [`Volumes::Unreadable`] if a read from Talos fails.
-    pub async fn declared_volumes(&self) -> Volumes {
+    pub(crate) async fn declared_volumes(&self) -> Volumes {
         let Ok((volumes, devices)) = volumes_and_devices(&self.connection).await else {
             return Volumes::Unreadable;
         };

@@ -89,13 +89,13 @@ impl From<ParseDynamicObjectError> for ActionError {
 
 impl ActionError {
     /// Whether the user's roles lack a permission. A refused `--as` is an error of the command.
-    pub fn is_forbidden(&self) -> bool {
+    pub(crate) fn is_forbidden(&self) -> bool {
         matches!(self, Self::Kube(kube::Error::Api(status)) if status.code == 403 && !status.message.contains("cannot impersonate"))
     }
 
     /// Whether the request was certainly not carried out, because the API server rejected it, or there were no credentials to send it.
     /// After any other error, it may have been carried out.
-    pub fn is_refusal(&self) -> bool {
+    pub(crate) fn is_refusal(&self) -> bool {
         match self {
             Self::Kube(kube::Error::Api(status)) => {
                 (400..500).contains(&status.code) && status.code != 408
@@ -109,22 +109,22 @@ impl ActionError {
     }
 
     /// Whether an object with this name already exists.
-    pub fn is_already_exists(&self) -> bool {
+    pub(crate) fn is_already_exists(&self) -> bool {
         matches!(self, Self::Kube(kube::Error::Api(status)) if status.is_already_exists())
     }
 
     /// Whether an object with a random name was certainly not created. If the name exists, a proxy has sent the request twice.
-    pub fn is_not_created(&self) -> bool {
+    pub(crate) fn is_not_created(&self) -> bool {
         self.is_refusal() && !self.is_already_exists()
     }
 
     /// Whether the API server itself failed, for example because it cannot reach a webhook. Errors of a proxy are not included.
-    pub fn is_internal(&self) -> bool {
+    pub(crate) fn is_internal(&self) -> bool {
         matches!(self, Self::Kube(kube::Error::Api(status)) if status.code == 500)
     }
 
     /// Whether a later attempt may succeed, because the API server was not reachable, was too busy, or did not answer.
-    pub fn is_transient(&self) -> bool {
+    pub(crate) fn is_transient(&self) -> bool {
         match self {
             Self::Kube(kube::Error::Api(status)) => {
                 status.code >= 500 || status.code == 429 || status.code == 410
@@ -138,7 +138,7 @@ impl ActionError {
 }
 
 /// Returns the failed request to the API server that has caused an error.
-pub fn failed_request(error: &anyhow::Error) -> Option<&kube::Error> {
+pub(crate) fn failed_request(error: &anyhow::Error) -> Option<&kube::Error> {
     error.chain().find_map(|cause| match cause.downcast_ref() {
         Some(ActionError::Kube(kube)) => Some(kube),
         _ => cause.downcast_ref(),
@@ -146,7 +146,7 @@ pub fn failed_request(error: &anyhow::Error) -> Option<&kube::Error> {
 }
 
 /// Explains the error of an API server that cannot reach Ichor's webhook; `None` for other errors.
-pub fn explain_silent_webhook(message: &str) -> Option<String> {
+pub(crate) fn explain_silent_webhook(message: &str) -> Option<String> {
     let cause = failed_call(message)?;
     Some(format!(
         "Ichor's webhook does not respond, so this request was not stored ({cause}). To see whether the controller runs: ichor status"
@@ -154,7 +154,7 @@ pub fn explain_silent_webhook(message: &str) -> Option<String> {
 }
 
 /// Runs one request with a time limit, because an API server may accept connections and never answer.
-pub async fn bounded<T>(
+pub(crate) async fn bounded<T>(
     action: &'static str,
     request: impl Future<Output = kube::Result<T>>,
 ) -> Result<T, ActionError> {

@@ -1,15 +1,15 @@
 //! Reads and writes objects with the user's credentials, and explains the API server's refusals.
 
-pub mod bundle;
-pub mod cluster;
-pub mod conditions;
-pub mod creation;
+pub(crate) mod bundle;
+pub(crate) mod cluster;
+pub(crate) mod conditions;
+pub(crate) mod creation;
 pub mod error;
-pub mod find;
-pub mod follow;
-pub mod gitops;
-pub mod object;
-pub mod permission;
-pub mod refusal;
-pub mod stored_secret;
-pub mod talosconfig;
+pub(crate) mod find;
+pub(crate) mod follow;
+pub(crate) mod gitops;
+pub(crate) mod object;
+pub(crate) mod permission;
+pub(crate) mod refusal;
+pub(crate) mod stored_secret;
+pub(crate) mod talosconfig;

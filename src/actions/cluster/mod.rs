@@ -1,6 +1,6 @@
 //! Creates, adopts, exports and leaves clusters.
 
-pub mod adopt;
+pub(crate) mod adopt;
 pub mod export;
-pub mod init;
-pub mod leave;
+pub(crate) mod init;
+pub(crate) mod leave;

@@ -26,7 +26,7 @@ pub struct Access {
 impl Access {
     /// Reads the secrets bundle of the cluster, and makes an administrator's certificate from it. The certificate stays in memory, and is
     /// valid for one hour [short-lived-credentials].
-    pub async fn with_bundle(
+    pub(crate) async fn with_bundle(
         client: &Client,
         cluster: &TalosCluster,
         now: Timestamp,
@@ -47,7 +47,7 @@ impl Access {
     }
 
     /// Uses a context of a talosconfig, by default its current one.
-    pub fn with_talosconfig(text: &str, context: Option<&str>) -> Result<Self, ConfigError> {
+    pub(crate) fn with_talosconfig(text: &str, context: Option<&str>) -> Result<Self, ConfigError> {
         Ok(Self {
             credential: Talosconfig::parse(text)?.context(context)?,
             secrets: None,

@@ -99,7 +99,11 @@ impl ClusterObjects {
 
     /// Compares the configurations with and without the patches, which replace the stored ones with the same names. Machines to which none of
     /// them applies are omitted. The addresses of `machines` are compared with those of all machines.
-    pub fn preview(&self, machines: &[TalosMachine], patches: &[TalosConfigPatch]) -> Vec<Preview> {
+    pub(crate) fn preview(
+        &self,
+        machines: &[TalosMachine],
+        patches: &[TalosConfigPatch],
+    ) -> Vec<Preview> {
         let fleet = self.fleet(patches);
         let predictor = Predictor::of_stored(&self.cluster, &self.machines);
         let mut previews: Vec<Preview> = Vec::new();
@@ -122,7 +126,11 @@ impl ClusterObjects {
     }
 
     /// Compares the configurations with those for another contract. Each patch that it breaks has its own error.
-    pub fn preview_contract(&self, machines: &[TalosMachine], contract: &str) -> Vec<Preview> {
+    pub(crate) fn preview_contract(
+        &self,
+        machines: &[TalosMachine],
+        contract: &str,
+    ) -> Vec<Preview> {
         let mut changed = self.clone();
         changed.cluster.spec.version_contract = Some(contract.to_owned());
         let (fleet, mut previews) = (changed.fleet(&[]), Vec::new());
@@ -163,7 +171,11 @@ impl ClusterObjects {
     }
 
     /// Judges the configuration for a machine that runs `current`, as the controller does [check-the-render].
-    pub fn judge(&self, objects: &Objects, current: &Config) -> Result<Verdict, ConfigError> {
+    pub(crate) fn judge(
+        &self,
+        objects: &Objects,
+        current: &Config,
+    ) -> Result<Verdict, ConfigError> {
         let rendered = objects.render(Some(current), &Secrets::placeholders("unknown"))?;
         let fleet = self.fleet(&objects.patches);
         let mut verdict = fleet.judge(&objects.machine, current, &rendered, Weight::Dependent);
@@ -335,7 +347,7 @@ fn awaited_reboot(stored: &Objects, rendered: &Config) -> Option<String> {
 
 impl Preview {
     /// Whether the change needs no reboot and no acceptance, and has no warning.
-    pub fn is_harmless(&self) -> bool {
+    pub(crate) fn is_harmless(&self) -> bool {
         let is_immediate = |found: &Vec<Difference>| effect(found) == Effect::Immediate;
         self.warnings.is_empty() && self.result.as_ref().is_ok_and(is_immediate)
     }

@@ -47,7 +47,11 @@ pub struct Offline {
 impl Offline {
     /// Loads the cluster from the objects of files. `bundle` replaces the secrets bundle among the
     /// objects, and `cluster` selects one of several clusters.
-    pub fn of_files(loaded: Loaded, bundle: Option<&str>, cluster: Option<&str>) -> Result<Self> {
+    pub(crate) fn of_files(
+        loaded: Loaded,
+        bundle: Option<&str>,
+        cluster: Option<&str>,
+    ) -> Result<Self> {
         let saved = Saved::of(Some(&loaded.objects), bundle, cluster).map_err(|error| {
             let missing = error.downcast_ref::<MissingBundle>();
             let text =
@@ -66,7 +70,7 @@ impl Offline {
     }
 
     /// Loads the cluster from the objects of a backup.
-    pub fn of_saved(saved: Saved) -> Result<Self> {
+    pub(crate) fn of_saved(saved: Saved) -> Result<Self> {
         Ok(Self {
             bundle: saved.own_bundle()?,
             objects: saved.objects.context("the objects have no TalosCluster")?,
@@ -78,7 +82,7 @@ impl Offline {
 
     /// Reads the `wanted` machine, the control planes and some workers. Fails if a machine has
     /// other keys than the secrets bundle.
-    pub async fn read_running_configs(
+    pub(crate) async fn read_running_configs(
         &mut self,
         wanted: Option<&TalosMachine>,
         dialer: &Dialer,
@@ -114,7 +118,7 @@ impl Offline {
     /// Returns the objects from which the configuration of a machine is rendered. If the
     /// TalosCluster has no `spec.versionContract`, the contract is first inferred from a machine's
     /// running configuration, or else from `spec.talosVersion`.
-    pub fn objects_of(
+    pub(crate) fn objects_of(
         &mut self,
         machine: &TalosMachine,
         running_configs: &RunningConfigs,
@@ -173,7 +177,7 @@ impl Offline {
     }
 
     /// Fails if a patch refers to a Secret whose text is missing or encrypted.
-    pub fn require_texts(&self, objects: &Objects) -> Result<()> {
+    pub(crate) fn require_texts(&self, objects: &Objects) -> Result<()> {
         for patch in objects
             .patches
             .iter()

@@ -1,8 +1,8 @@
 //! Finds, approves, reclaims and reads single machines.
 
 pub mod approval;
-pub mod discovery;
-pub mod inspection;
-pub mod live;
-pub mod reclaim;
-pub mod register;
+pub(crate) mod discovery;
+pub(crate) mod inspection;
+pub(crate) mod live;
+pub(crate) mod reclaim;
+pub(crate) mod register;

@@ -62,7 +62,7 @@ pub struct MachineUpgrade {
 
 impl MachineUpgrade {
     /// Returns the machine, both versions and the changes. Hidden characters are escaped.
-    pub fn cells(&self) -> [String; 4] {
+    pub(crate) fn cells(&self) -> [String; 4] {
         let changes = match self.changes.as_slice() {
             [] => "unchanged".to_owned(),
             all => all.join(", "),
@@ -74,7 +74,7 @@ impl MachineUpgrade {
 impl Preview {
     /// Confirms the findings of this preview in the operation's spec. A user who agrees to the
     /// preview confirms only the findings that it has shown.
-    pub fn confirm_in(&self, spec: &mut TalosOperationSpec) {
+    pub(crate) fn confirm_in(&self, spec: &mut TalosOperationSpec) {
         self.consent.add_to(spec);
     }
 

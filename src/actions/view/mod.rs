@@ -1,8 +1,8 @@
 //! Shows an object to a person: its properties, its conditions in plain words, and what to do next.
 
 pub mod overview;
-pub mod plan;
-pub mod support;
+pub(crate) mod plan;
+pub(crate) mod support;
 
 mod authorities;
 mod change;
@@ -14,12 +14,12 @@ mod operation;
 mod vitals;
 
 pub use change::machine_view_with_change;
-pub use cluster::{agenda_lines, cluster_view, versions_cell};
-pub use direct::direct_view;
-pub use history::last_operations;
-pub use machine::{ImageContent, machine_rows, machine_view, next_with_logs};
-pub use operation::operation_view;
-pub use vitals::{failing_service_hint, vitals_rows};
+pub(crate) use cluster::{agenda_lines, cluster_view, versions_cell};
+pub(crate) use direct::direct_view;
+pub(crate) use history::last_operations;
+pub(crate) use machine::{ImageContent, machine_rows, machine_view, next_with_logs};
+pub(crate) use operation::operation_view;
+pub(crate) use vitals::{failing_service_hint, vitals_rows};
 
 use crate::actions::api::conditions::{find, if_true};
 use crate::actions::text::requester;

@@ -175,7 +175,7 @@ impl From<Access> for AccessMode {
 
 impl CreateArgs {
     /// Whether Ichor creates the cluster from scratch.
-    pub fn is_new(&self) -> bool {
+    pub(crate) fn is_new(&self) -> bool {
         self.bootstrap || self.bundle.is_none()
     }
 

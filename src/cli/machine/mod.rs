@@ -5,7 +5,7 @@ mod discover;
 mod logs;
 mod wait;
 
-pub use crate::actions::machine::approval::fingerprint;
+pub(crate) use crate::actions::machine::approval::fingerprint;
 pub use approve::{ApproveArgs, LONG_ABOUT as APPROVE_ABOUT, RejectArgs, approve, reject};
 pub use approve::{Dialogue, role};
 pub use discover::{AddArgs, DiscoverArgs, add, discover};

@@ -53,7 +53,7 @@ pub enum Format {
 
 impl Format {
     /// Returns the format in which whole objects are printed, or `None` for a table.
-    pub fn object_format(self) -> Option<OutputFormat> {
+    pub(crate) fn object_format(self) -> Option<OutputFormat> {
         match self {
             Self::Table | Self::Wide => None,
             Self::Json => Some(OutputFormat::Json),

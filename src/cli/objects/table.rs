@@ -107,7 +107,7 @@ impl Table {
 
     /// Sorts the rows by the named columns. Numbers are compared by their values, and empty cells
     /// come last.
-    pub fn sort_by(&mut self, names: &[&str]) {
+    pub(crate) fn sort_by(&mut self, names: &[&str]) {
         let columns: Vec<_> = names
             .iter()
             .filter_map(|name| self.column_index(name))
@@ -123,13 +123,13 @@ impl Table {
     }
 
     /// Sorts the rows by the creation of their objects, the oldest first.
-    pub fn sort_by_creation(&mut self) {
+    pub(crate) fn sort_by_creation(&mut self) {
         let rows = self.rows.get_or_insert_default();
         rows.sort_by_cached_key(|row| row.object.metadata.creation_timestamp.clone());
     }
 
     /// Adds a last column with the user who has created each object.
-    pub fn add_requesters(&mut self, format: RequesterFormat) {
+    pub(crate) fn add_requesters(&mut self, format: RequesterFormat) {
         let position = self.column_definitions.len();
         self.column_definitions.push(Column::new("Requester"));
         for row in self.rows.iter_mut().flatten() {
@@ -143,7 +143,7 @@ impl Table {
     }
 
     /// Shows a column even without `-o wide`, if its cells are not all equal.
-    pub fn show_if_different(&mut self, name: &str) {
+    pub(crate) fn show_if_different(&mut self, name: &str) {
         let Some(index) = self.column_index(name) else {
             return;
         };
@@ -155,7 +155,7 @@ impl Table {
 
     /// Sets every cell of a column, and appends the column if it is new. `cell` gets the name of
     /// the row's object and the current text of the cell, and returns the new text.
-    pub fn set_column(&mut self, name: &str, cell: impl Fn(&str, &str) -> String) {
+    pub(crate) fn set_column(&mut self, name: &str, cell: impl Fn(&str, &str) -> String) {
         let index = self.column_index(name).unwrap_or_else(|| {
             self.column_definitions.push(Column::new(name));
             self.column_definitions.len() - 1
@@ -171,7 +171,7 @@ impl Table {
     }
 
     /// Keeps only the named columns, in the order of `names`. Unknown names are ignored.
-    pub fn keep_columns(&mut self, names: &[&str]) {
+    pub(crate) fn keep_columns(&mut self, names: &[&str]) {
         let kept: Vec<_> = names
             .iter()
             .filter_map(|name| Some((*name, self.column_index(name)?)))
@@ -186,7 +186,7 @@ impl Table {
     }
 
     /// Keeps only the rows that have `value` in `column`.
-    pub fn keep_rows_where(&mut self, column: &str, value: &str) {
+    pub(crate) fn keep_rows_where(&mut self, column: &str, value: &str) {
         let index = self.column_index(column);
         self.rows
             .get_or_insert_default()
@@ -194,7 +194,7 @@ impl Table {
     }
 
     /// Shows a column only with `-o wide`, if its cells are all equal.
-    pub fn hide_if_equal(&mut self, name: &str) {
+    pub(crate) fn hide_if_equal(&mut self, name: &str) {
         if let Some(index) = self.column_index(name) {
             self.column_definitions[index].priority = ONLY_WIDE;
         }
@@ -202,7 +202,7 @@ impl Table {
     }
 
     /// Returns the width of the longest line, without the columns that only `-o wide` shows.
-    pub fn width(&self) -> usize {
+    pub(crate) fn width(&self) -> usize {
         self.lines()
             .iter()
             .map(|line| columns(line))
@@ -211,7 +211,7 @@ impl Table {
     }
 
     /// Removes a column, if the table has it.
-    pub fn remove_column(&mut self, name: &str) {
+    pub(crate) fn remove_column(&mut self, name: &str) {
         let Some(index) = self.column_index(name) else {
             return;
         };
@@ -234,7 +234,7 @@ impl Table {
     }
 
     /// Formats the table with its header and all columns.
-    pub fn wide_lines(&self) -> Vec<String> {
+    pub(crate) fn wide_lines(&self) -> Vec<String> {
         self.format_columns(|_| true)
     }
 

@@ -57,7 +57,7 @@ impl ServingArgs {
     ///
     /// # Errors
     /// If it does not, or if --shutdown-delay is too long.
-    pub fn lifetimes(&self) -> anyhow::Result<Lifetimes> {
+    pub(crate) fn lifetimes(&self) -> anyhow::Result<Lifetimes> {
         anyhow::ensure!(
             self.shutdown_delay <= MAX_DELAY,
             "--shutdown-delay must be at most 30s"

@@ -11,8 +11,8 @@ mod execute;
 mod gather;
 mod metrics;
 
-pub use args::ReclaimArgs as Args;
-pub use metrics::ReclaimMetrics as Metrics;
+pub(crate) use args::ReclaimArgs as Args;
+pub(crate) use metrics::ReclaimMetrics as Metrics;
 
 use crate::controller::services::Services;
 use crate::kit::status::Reported;
@@ -27,10 +27,10 @@ use std::sync::Arc;
 use tracing::Instrument as _;
 
 /// Name of the controller in metrics.
-pub const NAME: &str = MachineReclaim::NAME;
+pub(crate) const NAME: &str = MachineReclaim::NAME;
 
 /// Adds the reconciler.
-pub fn add(args: &Args, metrics: &Metrics, manager: &mut Manager, services: &Arc<Services>) {
+pub(crate) fn add(args: &Args, metrics: &Metrics, manager: &mut Manager, services: &Arc<Services>) {
     let context = Arc::new(Context::new(args, metrics.clone(), manager, services));
     services.locks.register::<MachineReclaim>(
         &manager.client,

@@ -33,7 +33,7 @@ pub struct Mirrors(Arc<Tables>);
 impl Mirrors {
     /// Streams all objects that the user may read, and then their changes. The stream ends with an
     /// error if the API server rejects the user's credentials.
-    pub fn follow(
+    pub(crate) fn follow(
         &self,
         user: User,
         namespace: &str,

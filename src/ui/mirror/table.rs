@@ -95,7 +95,7 @@ impl Table {
     }
 
     /// Notes that every kind has been listed.
-    pub fn mark_synced(&mut self) {
+    pub(crate) fn mark_synced(&mut self) {
         self.synced = true;
         self.synced_version = self.version;
     }
@@ -129,7 +129,10 @@ impl Table {
 
     /// Returns the next message for a tab, and advances its cursor. A message has at most
     /// [`OBJECTS_PER_MESSAGE`] entries.
-    pub fn next_message(&self, cursor: &mut Cursor) -> Result<WatchObjectsResponse, ConnectError> {
+    pub(crate) fn next_message(
+        &self,
+        cursor: &mut Cursor,
+    ) -> Result<WatchObjectsResponse, ConnectError> {
         use std::ops::Bound::{Excluded, Unbounded};
         if let Some(error) = &self.fatal_error {
             return Err(error.clone());

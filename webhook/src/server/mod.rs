@@ -20,7 +20,7 @@ mod tests;
 mod tls;
 
 pub use client_ca::ClientAuthorities;
-pub use error::{ServeError, TlsError};
+pub use error::ServeError;
 pub use tls::server_config;
 
 use crate::Metrics;

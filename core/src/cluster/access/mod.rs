@@ -28,7 +28,7 @@ const SIGNING_PERIOD: SignedDuration = SignedDuration::from_hours(168);
 /// Maximum validity of a certificate.
 const VALIDITY_MAX: SignedDuration = SignedDuration::from_hours(168);
 /// How long after its creation an inspection gives access, regardless of when it is signed.
-pub const INSPECTION: SignedDuration = SignedDuration::from_hours(1);
+pub(crate) const INSPECTION: SignedDuration = SignedDuration::from_hours(1);
 /// Maximum number of endpoints in a status.
 const ENDPOINTS_MAX: usize = 16;
 /// The remedy in the message of a request that has expired or is invalid.
@@ -117,7 +117,7 @@ fn requested_validity(request: &TalosAccessRequest) -> Option<SignedDuration> {
 /// After the webhook has checked the verb `inspect`, it sets the annotation [`DECISION_ID`], as it
 /// does for an approver's decision. A copy of a request lacks a valid annotation. Any request
 /// without one waits for an approver.
-pub fn is_inspection(request: &TalosAccessRequest) -> bool {
+pub(crate) fn is_inspection(request: &TalosAccessRequest) -> bool {
     let spec = &request.spec;
     spec.is_inspection()
         && spec.role == TalosRole::Reader

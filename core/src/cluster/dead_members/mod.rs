@@ -10,5 +10,6 @@ mod report;
 mod tests;
 
 pub use find::{Facts, Membership, Reading, find, leaving_members, may_exist, runs_etcd};
-pub use join::{Obstacle, obstacle_to};
-pub use report::{Advice, advice, among, describe, of, paragraphs, report};
+pub(crate) use join::obstacle_to;
+pub(crate) use report::{Advice, advice, describe};
+pub use report::{among, of, paragraphs, report};

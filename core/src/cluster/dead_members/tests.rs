@@ -1,3 +1,4 @@
+use super::join::Obstacle;
 use super::*;
 use crate::cluster::etcd::Member;
 use crate::cluster::nodes::ReadyNode;

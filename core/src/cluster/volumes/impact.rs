@@ -259,7 +259,7 @@ impl Impact {
     }
 
     /// Returns the part of [`Self::confirmation`] that is not certain.
-    pub fn uncertain_losses(&self) -> Vec<String> {
+    pub(crate) fn uncertain_losses(&self) -> Vec<String> {
         if self.lost.len() > CLAIMS_MAX && !self.uncertain.is_empty() {
             return vec![ALL.to_owned()];
         }

@@ -11,8 +11,10 @@ pub mod objects;
 #[cfg(test)]
 mod tests;
 
-pub use claims::{Claim, PersistentVolume};
-pub use impact::{ALL, Impact, UNKNOWN, by_certainty, unconfirmed};
+pub(crate) use claims::Claim;
+pub use claims::PersistentVolume;
+pub(crate) use impact::{ALL, by_certainty, unconfirmed};
+pub use impact::{Impact, UNKNOWN};
 
 use super::nodes::KubernetesNode;
 use crate::MachineExt as _;

@@ -200,7 +200,7 @@ pub struct LonghornNode {
 
 impl LonghornNode {
     /// Whether Longhorn may schedule replicas on this node.
-    pub fn allows_scheduling(&self) -> bool {
+    pub(crate) fn allows_scheduling(&self) -> bool {
         self.spec.allow_scheduling
     }
 

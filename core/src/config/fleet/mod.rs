@@ -11,7 +11,8 @@ mod skew;
 mod tests;
 mod verdict;
 
-pub use crate::config::claims::{Claim, Conflict, claims};
+pub use crate::config::claims::Claim;
+pub(crate) use crate::config::claims::{Conflict, claims};
 pub use verdict::Verdict;
 
 use crate::MachineExt as _;
@@ -132,7 +133,7 @@ impl<'a> Fleet<'a> {
     /// Checks the addresses that an update adds to a machine. Returns the addresses that another
     /// machine also has, on links that may be isolated from each other. Any other conflict is an
     /// error.
-    pub fn check_added_addresses(
+    pub(crate) fn check_added_addresses(
         &self,
         machine: &TalosMachine,
         added: &[Claim],

@@ -66,7 +66,7 @@ pub struct ImageChange {
 
 impl Upgrade {
     /// Advice for a machine that boots with GRUB and ignores the kernel arguments of its image.
-    pub const GRUB_ARGUMENTS_ADVICE: &str = "Repeat them in machine.install.extraKernelArgs with a patch. From Talos v1.12, you can instead remove that field, and \
+    pub(crate) const GRUB_ARGUMENTS_ADVICE: &str = "Repeat them in machine.install.extraKernelArgs with a patch. From Talos v1.12, you can instead remove that field, and \
                                 set machine.install.grubUseUKICmdline to true";
 
     /// Describes the upgrade of a machine to `version`. `image` is the installer that the operation
@@ -135,7 +135,7 @@ impl Upgrade {
 
     /// Whether a machine needs no upgrade: it runs the target version, with the schematic and the
     /// platform that the upgrade would install.
-    pub fn is_reached(&self, version: &str, running: &BootImage) -> bool {
+    pub(crate) fn is_reached(&self, version: &str, running: &BootImage) -> bool {
         // If no installer can be chosen and no image was requested, only the version counts. A
         // machine that has the version needs no installer.
         let has_image = match self.choose(running) {
@@ -169,7 +169,7 @@ impl Upgrade {
     }
 
     /// Compares an installer with what a machine runs; `None` if only the version may differ.
-    pub fn image_change(&self, image: &str, running: &BootImage) -> Option<ImageChange> {
+    pub(crate) fn image_change(&self, image: &str, running: &BootImage) -> Option<ImageChange> {
         let is_same = match Installer::parse(image).schematic() {
             Some(wanted) => Some(wanted) == running_schematic(running),
             None => self.runs_private_image(image, running),
@@ -192,7 +192,7 @@ impl Upgrade {
 
     /// Returns the extensions and other parts that a machine gains with an installer. Returns
     /// `None` if only the version changes, or if the content of either image is unknown.
-    pub fn gains(&self, image: &str, running: &BootImage) -> Option<Vec<String>> {
+    pub(crate) fn gains(&self, image: &str, running: &BootImage) -> Option<Vec<String>> {
         let change = self.image_change(image, running)?;
         Some(change.new?.parts_missing_from(&change.old?))
     }

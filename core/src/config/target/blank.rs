@@ -6,7 +6,7 @@
 use serde_json::{Map, Value};
 
 /// The paths of the targets in the specs of all kinds.
-pub const TARGETS: [&str; 3] = [
+pub(crate) const TARGETS: [&str; 3] = [
     "spec.target",
     "spec.rollingReboot.target",
     "spec.talosUpgrade.target",

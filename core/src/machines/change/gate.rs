@@ -42,7 +42,7 @@ enum Delivery<'a> {
 
 /// Why a machine must not get a configuration.
 #[derive(Debug)]
-pub struct Blocker {
+pub(crate) struct Blocker {
     reason: &'static str,
     /// Names the failed change and its machine. The caller adds the remedy.
     pub cause: String,
@@ -59,7 +59,7 @@ pub fn concerns_others(machine: &TalosMachine) -> bool {
 /// Whether a machine's last change has failed, is suspect, or is in try mode. An edit of such a
 /// change counts as its revert or correction on all machines. An ordinary test is not enough for
 /// that, or each edit during a trial could skip the order of the rollout.
-pub fn is_unsettled(machine: &TalosMachine) -> bool {
+pub(crate) fn is_unsettled(machine: &TalosMachine) -> bool {
     ChangeState::of(machine).is_judged()
         || Phase::in_status(machine).is_some_and(Phase::is_suspect)
         || try_record(machine).is_some()
@@ -126,7 +126,7 @@ fn waits_in_phase(facts: &Facts, update: &Update, phase: Phase, restores_cluster
 ///
 /// For an update that is staged already, the reboot waits by itself. A hold would change the statuses
 /// of all machines at each reboot of a rollout.
-pub fn needs_tests(facts: &Facts) -> bool {
+pub(crate) fn needs_tests(facts: &Facts) -> bool {
     facts.waiting().is_some()
         || facts.update().is_some_and(|update| {
             !update.differences.is_empty()
@@ -228,7 +228,7 @@ fn cannot_try_again(other: &TalosMachine, facts: &Facts) -> bool {
 
 /// Returns why an operation must not reboot a machine: it has staged a failed change, or its status
 /// has `unsafeToReboot`.
-pub fn boot_blocker<'a>(
+pub(crate) fn boot_blocker<'a>(
     machine: &TalosMachine,
     others: impl IntoIterator<Item = &'a TalosMachine>,
 ) -> Option<Blocker> {

@@ -27,7 +27,7 @@ pub enum Fetched<T> {
 
 impl<T> Fetched<T> {
     /// Converts the result of an attempt, in which `None` is a failure.
-    pub fn from_attempt(result: Option<T>) -> Self {
+    pub(crate) fn from_attempt(result: Option<T>) -> Self {
         result.map_or(Self::Failed, Self::Found)
     }
 

@@ -297,7 +297,7 @@ impl Running {
 
 impl Facts {
     /// Returns the change whose dry run Talos has refused.
-    pub fn refused_change(&self) -> Option<Content> {
+    pub(crate) fn refused_change(&self) -> Option<Content> {
         let upkeep = self.upkeep.as_ref()?;
         if !matches!(upkeep.dry_run, Some(DryRun::Failed(_))) {
             return None;

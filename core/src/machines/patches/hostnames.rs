@@ -28,7 +28,7 @@ pub fn assigned(spec: &TalosConfigPatchSpec) -> Option<String> {
 }
 
 /// Returns the host name of a machine: from its spec, or from the last of its patches.
-pub fn of_machine(machine: &TalosMachine, patches: &[TalosConfigPatch]) -> Option<String> {
+pub(crate) fn of_machine(machine: &TalosMachine, patches: &[TalosConfigPatch]) -> Option<String> {
     machine.spec.hostname.clone().or_else(|| {
         patches
             .iter()
@@ -46,7 +46,7 @@ pub fn of_machine(machine: &TalosMachine, patches: &[TalosConfigPatch]) -> Optio
 
 /// Whether `hostname` could collide with that of another machine, so that [`check`] is needed.
 /// Admission already keeps the names in the specs unique, so a collision always involves a patch.
-pub fn is_contested<'a>(
+pub(crate) fn is_contested<'a>(
     machine: &TalosMachine,
     hostname: &str,
     mut patches: impl Iterator<Item = &'a TalosConfigPatch>,

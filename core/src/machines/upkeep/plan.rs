@@ -67,7 +67,7 @@ pub struct ApplyPlan<C> {
 
 impl<C> ApplyPlan<C> {
     /// Adapts the plan to the turn that the machine has got.
-    pub fn adapt(&mut self, rollout: &Rollout, settings: &Settings) {
+    pub(crate) fn adapt(&mut self, rollout: &Rollout, settings: &Settings) {
         let Some(turn) = &self.turn else { return };
         // The others follow a machine that has checked it.
         self.checks_cluster = rollout.is_alone(&turn.machine);
@@ -80,14 +80,14 @@ impl<C> ApplyPlan<C> {
     }
 
     /// Notes the machine as it was just stored, with the announced status.
-    pub fn note_record(&self, rollout: &mut Rollout, stored: &TalosMachine) {
+    pub(crate) fn note_record(&self, rollout: &mut Rollout, stored: &TalosMachine) {
         if self.turn.is_some() {
             rollout.expect_record(stored, self.timeout.is_some());
         }
     }
 
     /// Starts the trial, or gives the turn back. Without an `answer`, nothing was sent.
-    pub fn note_answer(&self, rollout: &mut Rollout, answer: Option<&Answer>, now: Instant) {
+    pub(crate) fn note_answer(&self, rollout: &mut Rollout, answer: Option<&Answer>, now: Instant) {
         let Some(turn) = &self.turn else { return };
         match answer {
             Some(Answer::Accepted | Answer::Unknown) => rollout.mark_sent(&turn.machine, now),

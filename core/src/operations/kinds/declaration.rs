@@ -143,7 +143,7 @@ impl<'a> Kind<'a> {
 
     /// Returns the class to look for in the `passed_by` of a paused operation. A rollout that
     /// starts at once is treated as [`Class::Direct`].
-    pub fn passing_class(self) -> Class {
+    pub(crate) fn passing_class(self) -> Class {
         match (self.class, self.start) {
             (Class::Rollout, Start::AtOnce) => Class::Direct,
             (class, _) => class,
@@ -152,7 +152,7 @@ impl<'a> Kind<'a> {
 
     /// Whether the operation goes through the cluster in batches. Such an operation skips a machine
     /// that leaves the cluster, and lets a person repair a machine that has failed.
-    pub fn has_batches(self) -> bool {
+    pub(crate) fn has_batches(self) -> bool {
         match self.class {
             Class::Rollout | Class::Restore => true,
             Class::Direct => false,

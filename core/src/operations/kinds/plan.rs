@@ -78,7 +78,7 @@ impl<'a> Batch<'a> {
 
     /// Returns what happens to the volumes of the machine, or `None` if the batch does not delete
     /// its Node.
-    pub fn volume_fate(&self) -> Option<Fate> {
+    pub(crate) fn volume_fate(&self) -> Option<Fate> {
         let has = |step: Step| self.steps.contains(&step);
         if !has(Step::DeleteNode) {
             None

@@ -28,12 +28,14 @@ pub use agreement::{
 pub use before_call::{is_about_to_boot_change, wait_before_reboot};
 pub use boot::{boot_consent, needs_time_servers};
 pub use components::Components;
-pub use data::{impact_findings, losses, snapshot_findings};
+pub(crate) use data::losses;
+pub use data::{impact_findings, snapshot_findings};
 pub use facts::{Facts, Reading, Readings, RunningEndpoint};
-pub use held::{accepted, hold, is_held, needs_preflight, unaccepted, unconfirmed_claims};
+pub(crate) use held::is_held;
+pub use held::{accepted, hold, needs_preflight, unaccepted, unconfirmed_claims};
 pub(crate) use images::image_change_findings;
 pub use images::overlay_change;
-pub use staged::is_about_to_stage;
+pub(crate) use staged::is_about_to_stage;
 
 use crate::common::text::listed;
 use ichor_crds::Acceptance;

@@ -16,10 +16,11 @@ mod start;
 mod tests;
 
 use crate::last_change::reboot_record;
-pub use crate::machines::{RebootProgress, is_rolling};
-pub use progress::progress;
+pub(crate) use crate::machines::{RebootProgress, is_rolling};
+pub(crate) use progress::progress;
 pub(super) use revise::{is_uncordoning, record_staged_change, revised_entries};
-pub use start::{Decision, decide, missing_operation};
+pub(crate) use start::decide;
+pub use start::missing_operation;
 
 use super::kinds::Request;
 use crate::talos::membership::{is_ready, is_running};

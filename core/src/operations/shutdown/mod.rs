@@ -8,9 +8,10 @@ mod plan;
 mod stage;
 mod watch;
 
-pub use ask::{Burst, BurstPlan, FirstLook};
+pub use ask::{Burst, FirstLook};
+pub(crate) use deadline::Need;
 pub(super) use deadline::{AGAIN_PREFIX, is_for_power_cut};
-pub use deadline::{Deadline, Need, WITHIN_RANGE, is_incomplete};
+pub use deadline::{Deadline, WITHIN_RANGE, is_incomplete};
 pub use hurry::{Answering, MachineReading, ReadLimit, Round, Survey, TICK, decide_round};
 pub use plan::{Plan, Reading, decide, withheld};
 pub use stage::{Visit, is_superseded, visit};

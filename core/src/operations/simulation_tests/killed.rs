@@ -1,12 +1,12 @@
 //! Runs one operation again and again, and kills its process before another write each time. The seed decides about delays and lost answers.
 
 use super::Random;
+use crate::operations::conclude::RequestPlan;
 use crate::operations::steps::tests::{Fake, decided, succeeded};
 use crate::operations::steps::{Action, Task};
 use crate::operations::tests::SETTINGS;
 use crate::operations::{
-    Entry, OperationFacts, Plan, RequestPlan, Turn, answered, conclude, entry, machines_to_read,
-    next,
+    Entry, OperationFacts, Plan, Turn, answered, conclude, entry, machines_to_read, next,
 };
 use crate::talos::calls::{Answer, Order};
 use ichor_crds::{MachineOperationStatus, OperationPhase, RETRY, TalosOperationStatus};

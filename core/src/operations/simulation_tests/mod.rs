@@ -383,7 +383,7 @@ impl World {
     }
 
     /// The process may be killed before the record, before the calls, or before it writes their answers.
-    fn request(&mut self, index: usize, plan: super::RequestPlan<usize>) {
+    fn request(&mut self, index: usize, plan: super::conclude::RequestPlan<usize>) {
         if !self.fault(10) {
             self.operations[index].status = Some(plan.status().clone());
         }

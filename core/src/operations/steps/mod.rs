@@ -36,24 +36,26 @@ pub mod window;
 
 pub use crate::talos::halt::{Halt, Wait};
 pub use crate::talos::limits::Limits;
-pub use crate::talos::outcome::Outcome;
 pub use crate::talos::presence::Presence;
 pub use action::{Action, Change, Drained, NodeDeletion, Pull, RestoreAction, Then};
-pub use cilium::StartHelm;
-pub use declaration::{Declaration, Lock, Purpose};
+pub(crate) use cilium::StartHelm;
+pub use declaration::Lock;
+pub(crate) use declaration::{Declaration, Purpose};
 pub(super) use effect::has_finished_reboot;
 pub use error::StepError;
-pub use kubernetes::{ApplyManifests, CheckApis, Prepare, Update};
-pub use machine::{ADVICE_IF_MACHINE_STAYS_DOWN, ADVICE_IF_TALOS_HANGS, always_drains};
+pub(crate) use kubernetes::{ApplyManifests, CheckApis, Prepare, Update};
+pub(crate) use machine::{ADVICE_IF_MACHINE_STAYS_DOWN, ADVICE_IF_TALOS_HANGS, always_drains};
+pub(crate) use reader::Proof;
 pub use reader::{
     AddressProbe, ClusterReader, Components, Connection, Contact, Credentials, EtcdData, EtcdHost,
-    Keychain, Kubelet, LastSnapshot, NetworkWorkloads, NewCa, NewCas, Proof, Reader, Report,
+    Keychain, Kubelet, LastSnapshot, NetworkWorkloads, NewCa, NewCas, Reader, Report,
     RestoreImpact, RestoreReader, SignsOfLife, Workload, WorkloadKind,
 };
-pub use restore::{CheckSnapshot, OWN_CLUSTER, UploadSnapshot, WipeEtcd};
-pub use rotation::{CheckCas, FinishRotation, Pass, RestartPods};
+pub(crate) use restore::{CheckSnapshot, OWN_CLUSTER, UploadSnapshot, WipeEtcd};
+pub(crate) use rotation::{CheckCas, FinishRotation, Pass, RestartPods};
 pub(crate) use task::record;
-pub use task::{Progress, RecordProof, StagedConfiguration, State, Task, Terms, UpgradeGoal};
+pub use task::{Progress, State, Task};
+pub(crate) use task::{StagedConfiguration, Terms, UpgradeGoal};
 
 use crate::MachineExt as _;
 use crate::cluster::etcd::Etcd;

@@ -32,7 +32,7 @@ pub fn awaits_retry(entry: &MachineOperationStatus) -> bool {
 
 /// Whether the operation only waits to repeat a pull: one of its machines waits for another
 /// attempt, and no machine is in progress.
-pub fn only_awaits_retry(operation: &TalosOperation) -> bool {
+pub(crate) fn only_awaits_retry(operation: &TalosOperation) -> bool {
     let entries = operation.entries();
     entries.iter().any(awaits_retry)
         && entries
@@ -42,7 +42,7 @@ pub fn only_awaits_retry(operation: &TalosOperation) -> bool {
 
 /// Returns the error of a pull that has failed for so long that it needs the user's attention. The
 /// error stays available while the next attempt waits for a maintenance window.
-pub fn lasting_failure(operation: &TalosOperation) -> Option<&str> {
+pub(crate) fn lasting_failure(operation: &TalosOperation) -> Option<&str> {
     let failure = operation.condition(PULL_KEEPS_FAILING)?;
     Some(&failure.message)
 }

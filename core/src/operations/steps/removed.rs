@@ -7,7 +7,7 @@ use serde_json::Value;
 
 /// The start of the metric lines in which an API server lists the deprecated APIs that were
 /// requested since it started.
-pub const METRIC: &str = "apiserver_requested_deprecated_apis{";
+pub(crate) const METRIC: &str = "apiserver_requested_deprecated_apis{";
 
 /// What each Kubernetes release removes. The header of the file describes its format.
 const TABLE: &str = include_str!("removed.txt");
@@ -50,7 +50,7 @@ fn gates_removed_by(release: Minor) -> impl Iterator<Item = &'static str> {
 
 /// Describes the flags, feature gates and admission plugins that `config` sets for a component and
 /// that `release` no longer has. Any of them would keep the component from starting.
-pub fn settings(component: Component, config: &Config, release: Minor) -> Vec<String> {
+pub(crate) fn settings(component: Component, config: &Config, release: Minor) -> Vec<String> {
     let mut found = Vec::new();
     for settings in component.settings(config) {
         let flags = &settings["extraArgs"];

@@ -41,13 +41,13 @@ pub fn wait_if_closed(windows: &[MaintenanceWindow], now: Timestamp) -> Option<W
 }
 
 /// Formats the start of a window, such as `Sat 2026-12-26 22:00 CET`.
-pub fn in_words(start: &Zoned) -> String {
+pub(crate) fn in_words(start: &Zoned) -> String {
     start.strftime("%a %Y-%m-%d %H:%M %Z").to_string()
 }
 
 /// Describes when a window recurs, such as `Saturday 22:00 Europe/Berlin`. A window that is neither
 /// daily nor weekly is shown with its cron schedule.
-pub fn recurrence(window: &MaintenanceWindow) -> String {
+pub(crate) fn recurrence(window: &MaintenanceWindow) -> String {
     let is_number = |field: &str| field.parse::<u8>().is_ok();
     let is_day_name = |day: &str| day.len() == 3 && day.chars().all(char::is_alphabetic);
     // The fields of a cron schedule are: minute, hour, day of the month, month, day of the week.
@@ -67,7 +67,7 @@ pub fn recurrence(window: &MaintenanceWindow) -> String {
 
 /// Returns the start of the window that is open now. If none is open, returns the start of the next
 /// window.
-pub fn next_start(windows: &[MaintenanceWindow], now: Timestamp) -> Option<Zoned> {
+pub(crate) fn next_start(windows: &[MaintenanceWindow], now: Timestamp) -> Option<Zoned> {
     windows
         .iter()
         .filter_map(|window| occurrence_start(window, now))

@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 
 /// Maximum number of objects that are named for each state. Each state has its own limit, so that
 /// many machines that wait for an approval do not hide one that has died.
-pub const NAMED_MAX: usize = 100;
+pub(crate) const NAMED_MAX: usize = 100;
 
 /// Why an object is listed. An object may be in several states.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -14,7 +14,7 @@ mod tests;
 #[cfg(test)]
 mod wording_tests;
 
-pub use entries::{Entry, Tone};
+pub use entries::Tone;
 pub use journal::Journal;
 pub use leaving::steps_after_leaving;
 pub use pending::Pending;

@@ -26,7 +26,6 @@ pub use blocked::{Blocked, Cause};
 pub use bundle::{NoBundle, bundle_of};
 pub use own::OwnFile;
 pub use patches::Derived;
-pub use secrecy::{Reason, SecretText};
 
 use crate::common::version::Minor;
 use crate::config::lifetime::Lifetime;

@@ -46,7 +46,7 @@ impl Known {
     }
 
     /// Whether a machine has this UUID, in either byte order [accept-both-byte-orders].
-    pub fn has_uuid(&self, uuid: SystemUuid) -> bool {
+    pub(crate) fn has_uuid(&self, uuid: SystemUuid) -> bool {
         self.uuids.contains(&board(uuid))
     }
 

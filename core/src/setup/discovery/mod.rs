@@ -13,9 +13,7 @@ mod tests;
 pub use configured::{KubernetesNode, Membership, report_configured};
 pub use finding::{CONFIGURED, Finding, Place, Reason, is_due};
 pub use known::Known;
-pub use maintenance::{
-    Decision, Incumbent, MAX_PENDING, Sighting, decide, expected_at, is_missing, missed,
-};
+pub use maintenance::{Decision, Incumbent, Sighting, decide, expected_at, is_missing, missed};
 pub use schedule::{LastRound, covers_all, next_round, settings};
 pub use targets::{parse_network, targets};
 

@@ -57,7 +57,7 @@ impl Export {
 
     /// Whether a folder already contains this export. The content of the talosconfig is not
     /// compared, because every export has a new certificate.
-    pub fn is_in(&self, folder: &Path) -> bool {
+    pub(crate) fn is_in(&self, folder: &Path) -> bool {
         self.files.iter().all(|(path, text)| {
             fs::read(folder.join(path))
                 .is_ok_and(|stored| path == TALOSCONFIG || stored == text.as_bytes())

@@ -5,8 +5,8 @@ mod git;
 mod objects;
 mod readme;
 
-pub use folder::{OBJECTS, TALOSCONFIG, read_file};
-pub use git::{for_git, outside_git};
+pub(crate) use folder::{OBJECTS, TALOSCONFIG, read_file};
+pub(crate) use git::{for_git, outside_git};
 pub use objects::Declared;
 
 use crate::actions::config::{self, Access, ClusterObjects, RunningConfigs};

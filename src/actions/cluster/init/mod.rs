@@ -124,7 +124,7 @@ impl Init {
     }
 
     /// Whether an earlier run has completed the cluster.
-    pub fn is_finished(&self) -> bool {
+    pub(crate) fn is_finished(&self) -> bool {
         self.state.finished
     }
 

@@ -29,7 +29,7 @@ pub use files::{
 };
 pub use load::{Loaded, load, load_objects, secret_names, secrets_in};
 pub use refused::refused_by_tools;
-pub use report::{Finding, Problem, Report, Severity};
+pub use report::{Finding, Report, Severity};
 pub use selection::Selection;
 pub use single::check_object;
 

@@ -102,7 +102,7 @@ impl Installation {
     }
 
     /// Describes what happens to the disks. Talos is installed on `disk`.
-    pub fn describe(&self, disk: &HardwareDisk) -> String {
+    pub(crate) fn describe(&self, disk: &HardwareDisk) -> String {
         let name = describe(disk);
         let volumes = match self {
             Self::ByIchor(additions) => &additions.disks,

@@ -8,11 +8,12 @@ mod rows;
 #[cfg(test)]
 mod tests;
 
-pub use fingerprint::{MIN_TYPED_CHARS, confirms_fingerprint, fingerprint};
-pub use installation::{Additions, Installation, VolumeDisk};
-pub use joining::{Joining, joining};
-pub use plan::{Approval, ApprovalRequest, NotApprovable, describe as describe_disk, name_server};
-pub use rows::{device_rows, hardware_rows};
+pub(crate) use fingerprint::{MIN_TYPED_CHARS, confirms_fingerprint, fingerprint};
+pub(crate) use installation::Installation;
+pub(crate) use joining::{Joining, joining};
+pub use plan::ApprovalRequest;
+pub(crate) use plan::{Approval, describe as describe_disk, name_server};
+pub(crate) use rows::{device_rows, hardware_rows};
 
 use crate::actions::api::error::{ActionError, bounded};
 use crate::actions::api::object::{merge, siblings};
@@ -55,7 +56,10 @@ pub async fn approve(
 }
 
 /// Rejects a machine, so that Ichor does nothing with it.
-pub async fn reject(client: &Client, machine: &TalosMachine) -> Result<TalosMachine, ActionError> {
+pub(crate) async fn reject(
+    client: &Client,
+    machine: &TalosMachine,
+) -> Result<TalosMachine, ActionError> {
     let patch =
         json!({"metadata": {"uid": machine.metadata.uid}, "spec": {"approval": "Rejected"}});
     merge(client, machine, patch, "rejecting the machine").await

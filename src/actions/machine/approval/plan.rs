@@ -53,7 +53,7 @@ pub struct NotApprovable(String);
 impl Approval {
     /// The kind and value of the identifier that a person types to confirm the disk. It follows the selector, because disks may share a serial
     /// number. The path is the last resort, because it may change after a reboot.
-    pub fn disk_name(&self) -> (&'static str, &str) {
+    pub(crate) fn disk_name(&self) -> (&'static str, &str) {
         let install = self.spec.install.as_ref();
         let selector = install.and_then(|install| install.disk_selector.as_ref());
         let selects = |key: &str| selector.is_none_or(|selector| selector.contains_key(key));

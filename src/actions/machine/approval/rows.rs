@@ -72,7 +72,7 @@ fn boot_image(image: &BootImage, version: Option<&str>) -> Row {
 
 impl Approval {
     /// The settings being approved, with what patches and storages add to them.
-    pub fn rows_with(&self, installation: &Installation) -> Vec<Row> {
+    pub(crate) fn rows_with(&self, installation: &Installation) -> Vec<Row> {
         let mut rows = self.rows();
         if let Installation::ByIchor(additions) = installation
             && !additions.addresses.is_empty()

@@ -29,7 +29,7 @@ pub(super) struct Slot {
 impl Keyring {
     /// Creates a keyring that also saves the keys in talosctl's folder, so that the next command
     /// finds them.
-    pub fn in_home() -> Self {
+    pub(crate) fn in_home() -> Self {
         Self {
             folder: talos_folder().ok().map(|folder| folder.join("ichor")),
             ..Self::default()

@@ -4,11 +4,12 @@ mod digest;
 mod read;
 
 #[cfg(test)]
-pub use digest::inventory_with_only;
-pub use digest::{
+pub(crate) use digest::inventory_with_only;
+pub(crate) use digest::{
     Assessed, assess_access, assess_backup, assess_operation, assess_patch, assess_reclaim,
 };
-pub use read::{
-    awaited_command_hint, inventory_for_cluster, inventory_for_kind, inventory_for_machine,
-    inventory_for_namespace, inventory_with_pending, read_installation,
+pub use read::inventory_for_machine;
+pub(crate) use read::{
+    awaited_command_hint, inventory_for_cluster, inventory_for_kind, inventory_for_namespace,
+    inventory_with_pending, read_installation,
 };

@@ -167,7 +167,7 @@ impl TestServer {
     pub(super) fn trust_clients(
         &self,
         authorities: Vec<Vec<u8>>,
-    ) -> Result<bool, server::TlsError> {
+    ) -> Result<bool, server::error::TlsError> {
         let clients = self.clients.as_ref().expect("a client CA");
         clients.replace(authorities)
     }

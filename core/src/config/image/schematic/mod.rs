@@ -191,7 +191,7 @@ impl Schematic {
 
     /// Returns the arguments that the schematic adds to the kernel command line. An argument that
     /// begins with `-` removes an argument, so it is left out.
-    pub fn added_arguments(&self) -> Vec<String> {
+    pub(crate) fn added_arguments(&self) -> Vec<String> {
         self.kernel_arguments()
             .iter()
             .flat_map(|argument| argument.split_whitespace())
@@ -203,7 +203,7 @@ impl Schematic {
     /// Returns the extensions, kernel arguments and overlay options of this schematic that `new`
     /// lacks. An argument or option that only gets another value is not dropped. The overlay itself
     /// is never listed.
-    pub fn dropped_by(&self, new: &Self) -> Vec<String> {
+    pub(crate) fn dropped_by(&self, new: &Self) -> Vec<String> {
         let name = |part: &str| part.split('=').next().unwrap_or(part).to_owned();
         let mut kept: Vec<_> = new.parts().iter().map(|part| name(part)).collect();
         kept.extend(self.overlay().map(|own| format!("overlay {own}")));

@@ -8,8 +8,9 @@ use crate::config::configuration::Rendered;
 use crate::config::links::{Links, Network};
 use crate::git::pruned::Count;
 use crate::last_change::Content;
+use crate::machine_reconciler::reader::ReadOn;
 use crate::machine_reconciler::{
-    Compared, FirstConfiguration, Process, ReadOn, Reader, Response, SharedMemory, Unread, Writer,
+    Compared, FirstConfiguration, Process, Reader, Response, SharedMemory, Unread, Writer,
 };
 use crate::machines::tests::SETTINGS;
 use crate::machines::*;

@@ -10,13 +10,14 @@ use crate::cluster::etcd::Etcd;
 use crate::machines::Actor;
 use crate::machines::change::gate::concerns_others;
 use crate::machines::testing::OpenTest;
+use crate::operations::conclude::RequestPlan;
 use crate::operations::preflight::{self, Hold, Readings, needs_preflight};
 use crate::operations::reboot_policy::{self, is_policy_reboot};
 use crate::operations::steps::tests::{Fake, decided, succeeded};
 use crate::operations::steps::{Action, Drained, Halt, Presence, Progress, Task, Wait};
 use crate::operations::{
-    self, Entry, OperationFacts, Plan, Procedure, Report, RequestPlan, Settings, Turn, acting,
-    beside, boots, is_over, machines_to_read, replans,
+    self, Entry, OperationFacts, Plan, Procedure, Report, Settings, Turn, acting, beside, boots,
+    is_over, machines_to_read, replans,
 };
 use crate::talos::calls::{Answer, Cause, EtcdAnswer, Order, Stage};
 use crate::talos::controllers::NextBoot;

@@ -57,7 +57,7 @@ thread_local! {
 }
 
 impl Value {
-    pub fn is_bad(self) -> bool {
+    pub(crate) fn is_bad(self) -> bool {
         matches!(
             self,
             Self::Sickens | Self::Kills | Self::Unusable | Self::Stalls
@@ -70,19 +70,19 @@ impl Patches {
         self.0.contains(&Value::Kills)
     }
 
-    pub fn stall(self) -> bool {
+    pub(crate) fn stall(self) -> bool {
         self.0.contains(&Value::Stalls)
     }
 
-    pub fn are_usable(self) -> bool {
+    pub(crate) fn are_usable(self) -> bool {
         !self.0.contains(&Value::Unusable)
     }
 
-    pub fn harm(self) -> bool {
+    pub(crate) fn harm(self) -> bool {
         self.harm_at_once() || !self.are_usable()
     }
 
-    pub fn harm_at_once(self) -> bool {
+    pub(crate) fn harm_at_once(self) -> bool {
         let is_cured = self.0[Setting::Remedy as usize] == Value::Good;
         self.kill() || self.stall() || (self.0.contains(&Value::Sickens) && !is_cured)
     }
@@ -93,11 +93,11 @@ impl Patches {
     }
 
     /// Returns the same with their values.
-    pub fn parts_since(self, before: Self) -> impl Iterator<Item = Part> {
+    pub(crate) fn parts_since(self, before: Self) -> impl Iterator<Item = Part> {
         self.changed(before).map(move |at| (at, self.0[at]))
     }
 
-    pub fn have(self, (at, value): Part) -> bool {
+    pub(crate) fn have(self, (at, value): Part) -> bool {
         self.0[at] == value
     }
 
@@ -116,7 +116,7 @@ impl Patches {
     }
 
     /// Returns the names of the patches that have parts of a change.
-    pub fn of_change(self, role: Role, change: &Content) -> Vec<String> {
+    pub(crate) fn of_change(self, role: Role, change: &Content) -> Vec<String> {
         let parts = change.parts().iter().map(ToString::to_string);
         let key = (role, self, parts.collect());
         let find = || {

@@ -25,7 +25,7 @@ impl KubeletController {
     }
 
     /// Makes the starts that are due.
-    pub fn run_until(&mut self, end: Duration, is_usable: bool) {
+    pub(crate) fn run_until(&mut self, end: Duration, is_usable: bool) {
         while let Some(start) = self.next_start.take_if(|start| *start < end) {
             self.write(start, false);
             if !is_usable {

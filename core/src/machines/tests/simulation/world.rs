@@ -138,7 +138,7 @@ impl Machine {
         self.is_off || self.runs.kill()
     }
 
-    pub fn is_sick(&self) -> bool {
+    pub(crate) fn is_sick(&self) -> bool {
         self.runs.harm_at_once() || self.lacks_kubelet
     }
 

@@ -82,18 +82,18 @@ impl Rollout {
     }
 
     /// Whether a machine is being changed on its own.
-    pub fn is_alone(&self, machine: &str) -> bool {
+    pub(crate) fn is_alone(&self, machine: &str) -> bool {
         self.current.get(machine).is_some_and(|it| it.turn.alone)
     }
 
     /// Returns the turns of the machines that are being changed on their own.
-    pub fn turns_alone(&self) -> impl Iterator<Item = &Turn> {
+    pub(crate) fn turns_alone(&self) -> impl Iterator<Item = &Turn> {
         let turns = self.current.values().map(|current| &current.turn);
         turns.filter(|turn| turn.alone)
     }
 
     /// Whether a worker has just received a proven change. No machine waits for it, so its next regular check is soon enough.
-    pub fn is_follower(&self, machine: &str) -> bool {
+    pub(crate) fn is_follower(&self, machine: &str) -> bool {
         self.followers.contains_key(machine)
     }
 
@@ -103,18 +103,18 @@ impl Rollout {
     }
 
     /// Whether a machine may have to let another one go first.
-    pub fn may_yield(&self, turn: &Turn) -> bool {
+    pub(crate) fn may_yield(&self, turn: &Turn) -> bool {
         let is_new = self.kept(&turn.change) == 0;
         turn.rank == Rank::Last || (is_new && (turn.rank == Rank::Later || turn.follows_failure))
     }
 
     /// Notes that a machine lets another one go first, so that the end of that trial wakes it.
-    pub fn note_yield(&mut self, turn: &Turn) {
+    pub(crate) fn note_yield(&mut self, turn: &Turn) {
         self.waiting.insert(turn);
     }
 
     /// Whether a machine lets another one go first [order-by-harm].
-    pub fn yields(&self, turn: &Turn, other: &TalosMachine, intent: Intent<'_>) -> bool {
+    pub(crate) fn yields(&self, turn: &Turn, other: &TalosMachine, intent: Intent<'_>) -> bool {
         turn.yields_to(other, intent, |turn| self.kept(&turn.change) == 0)
     }
 
@@ -258,7 +258,7 @@ impl Rollout {
     }
 
     /// Notes that the machine's latest change was sent. Its settle time starts now.
-    pub fn mark_sent(&mut self, machine: &str, now: Instant) {
+    pub(crate) fn mark_sent(&mut self, machine: &str, now: Instant) {
         let current = self.current.get_mut(machine);
         if let Some(current) = current.or_else(|| self.followers.get_mut(machine)) {
             current.mark_sent(now);
@@ -266,7 +266,7 @@ impl Rollout {
     }
 
     /// Notes the change that was just recorded for a machine, so that its trial does not pass with an older status.
-    pub fn expect_record(&mut self, machine: &TalosMachine, is_try: bool) {
+    pub(crate) fn expect_record(&mut self, machine: &TalosMachine, is_try: bool) {
         let name = machine.name_any();
         let current = self.current.get_mut(&name);
         if let Some(current) = current.or_else(|| self.followers.get_mut(&name)) {
@@ -276,7 +276,7 @@ impl Rollout {
     }
 
     /// Notes that the machine's latest change was refused or not sent. The trial of an earlier change of the machine continues.
-    pub fn withdraw(&mut self, machine: &str) {
+    pub(crate) fn withdraw(&mut self, machine: &str) {
         let current = self.current.remove(machine);
         let current = current.or_else(|| self.followers.remove(machine));
         if let Some(mut earlier) = current.and_then(|it| it.replaced) {
@@ -297,7 +297,7 @@ impl Rollout {
     }
 
     /// Returns the machines that no longer have to wait. They are returned once.
-    pub fn take_next(&mut self) -> Vec<String> {
+    pub(crate) fn take_next(&mut self) -> Vec<String> {
         self.waiting.take_next()
     }
 

@@ -46,6 +46,7 @@ const OLD_CA_UNTESTED_NOTE: &str = "Ichor could not try whether it refuses the o
 
 /// One pass of one CA on one machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[allow(clippy::struct_field_names, reason = "the status has the same name")]
 pub struct Pass {
     /// The CAs to rotate.
     pub rotation: CaRotation,

@@ -5,10 +5,11 @@ mod fake;
 pub(crate) use fake::{Fake, OLD_CA, configuration, new_cas, with_ca};
 
 use super::{
-    Action, Change, Drained, Halt, NodeDeletion, Outcome, Progress, Proof, State, Step, Task, Terms,
+    Action, Change, Drained, Halt, NodeDeletion, Progress, Proof, State, Step, Task, Terms,
 };
 use crate::cluster::drain::Drain;
 use crate::operations::tests::{LIMITS, at, begun, machine};
+use crate::talos::outcome::Outcome;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 

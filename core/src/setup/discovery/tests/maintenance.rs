@@ -2,7 +2,8 @@
 
 use super::{FIRST, MAC, SECOND, SWAPPED, UUID, ZEROS, approved, identity, machine, place};
 use crate::setup::discovery::Incumbent::{Configured, Maintenance, Nothing};
-use crate::setup::discovery::{Decision, MAX_PENDING, Sighting, decide, expected_at};
+use crate::setup::discovery::maintenance::MAX_PENDING;
+use crate::setup::discovery::{Decision, Sighting, decide, expected_at};
 use ichor_crds::{Approval, Hardware, MachineIdentity, TalosMachine};
 use kube::ResourceExt;
 use serde_json::json;
