@@ -4,29 +4,14 @@
 //! Ichor must not send a change that was held or staged, so `status.inherited.effects` applies to
 //! the configuration in `status.configHash` until a person edits it.
 
+use crate::MachineExt as _;
 use crate::common::text::hash;
-use crate::last_change::reboot_record;
-use crate::{HasConditions as _, MachineExt as _};
-use ichor_crds::conditions::READY;
-use ichor_crds::conditions::machine::{INSTALL_TIME_ONLY_CHANGE, REBOOT_REQUIRED};
 use ichor_crds::{InheritedEffects, TalosMachine, TalosMachineStatus};
 use ichor_machineconfig::Config;
 
-/// Whether a release up to 0.5.0 may have held or staged the `declared` configuration. The reason of
-/// `Ready` alone is no proof, because a lost connection overwrites it.
+/// Whether a release up to 0.5.0 may have held or staged the `declared` configuration.
 pub(crate) fn keeps_worst_case(machine: &TalosMachine, declared: &Config) -> bool {
-    let awaits_wipe_or_reboot = machine.conditions().iter().any(|condition| {
-        [INSTALL_TIME_ONLY_CHANGE, REBOOT_REQUIRED].contains(&condition.reason.as_str())
-    });
-    // If the machine has run this configuration before, the difference is only drift, unless the
-    // correction of that drift is already staged or held.
-    let is_drift = machine.applied_hash() == machine.config_hash()
-        && reboot_record(machine).is_none()
-        && !awaits_wipe_or_reboot;
-    let is_ready = machine
-        .condition(READY)
-        .is_some_and(|ready| ready.status == "True");
-    effects_of(machine, declared) == Some(InheritedEffects::WorstCase) && !is_ready && !is_drift
+    effects_of(machine, declared) == Some(InheritedEffects::WorstCase)
 }
 
 /// Whether release 0.6.0 has assessed the `declared` configuration. It held the removal of

@@ -1,6 +1,7 @@
 //! Migrates the status of a TalosMachine.
 
 use super::{find, take};
+use crate::conditions::machine::{INSTALL_TIME_ONLY_CHANGE, REBOOT_REQUIRED};
 use crate::conditions::{
     CHANGE_FAILED, CONTROLLER_WARNING, FAILED_CHECKS, FAILED_PATCHES, HEALTHY, INSTALLER_FAILED,
     NAME_SERVERS_CHECK, READY, UNSAFE_TO_REBOOT, change, controller, health,
@@ -31,6 +32,10 @@ pub struct Inherited {
 
 impl Inherited {
     /// Whether no wait is inherited.
+    #[expect(
+        clippy::trivially_copy_pass_by_ref,
+        reason = "serde passes a reference"
+    )]
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
@@ -172,15 +177,29 @@ fn migrate_inherited_change(status: &mut TalosMachineStatus) {
 /// From 0.6.0 on, a release wrote `ChangeAssessed` if facts of the machine had decided what its
 /// change needs. The reason shows which rules it knew.
 fn migrate_inherited_effects(status: &mut TalosMachineStatus) {
-    let is_ready = find(&status.conditions, READY).is_some_and(|ready| ready.status == "True");
     let assessed = take(&mut status.conditions, "ChangeAssessed");
     status.inherited.effects = match assessed.as_ref().map(|marker| marker.reason.as_str()) {
-        None if is_ready || status.config_hash.is_none() => None,
+        None if !may_have_pending_change(status) => None,
         Some("ByMachineWithFeatures") => None,
         Some("ByMachine") => Some(InheritedEffects::RebootForFeatures),
         Some("ChangeAssessed") => Some(InheritedEffects::WipeForEphemeral),
         Some(_) | None => Some(InheritedEffects::WorstCase),
     };
+}
+
+/// Whether the configuration in `configHash` may be held or staged. The reason of `Ready` alone is no
+/// proof, because a lost connection overwrites it.
+fn may_have_pending_change(status: &TalosMachineStatus) -> bool {
+    let is_ready = find(&status.conditions, READY).is_some_and(|ready| ready.status == "True");
+    let awaits_wipe_or_reboot = status.conditions.iter().any(|condition| {
+        [INSTALL_TIME_ONLY_CHANGE, REBOOT_REQUIRED].contains(&condition.reason.as_str())
+    });
+    // If the machine has run this configuration before, a difference is only drift, unless the
+    // correction of that drift is already staged or held.
+    let is_pending = status.applied_hash != status.config_hash
+        || status.reboot.is_some()
+        || awaits_wipe_or_reboot;
+    status.config_hash.is_some() && !is_ready && is_pending
 }
 
 fn explanation(condition: &Condition) -> String {

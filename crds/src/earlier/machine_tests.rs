@@ -54,6 +54,7 @@ fn each_old_form_of_a_machine_becomes_its_field() {
         (json!({"reboot": {}, "conditions": [condition("ChangeInherited", "False", "ChangeInherited", "")]}), "inherited", Value::Null),
         (pending(&[condition("Ready", "True", "Converged", "")]), "inherited", Value::Null),
         (pending(&[condition("Ready", "False", "RebootRequired", "")]), "inherited", json!({"effects": "WorstCase"})),
+        (json!({"configHash": "a", "appliedHash": "a"}), "inherited", Value::Null),
         (assessed("ChangeAssessed"), "inherited", json!({"effects": "WipeForEphemeral"})),
         (assessed("ByMachine"), "inherited", json!({"effects": "RebootForFeatures"})),
         (assessed("ByMachineWithFeatures"), "inherited", Value::Null),

@@ -6,7 +6,8 @@
 //!
 //! An earlier release that writes over a migrated status drops `format` with all fields that it does
 //! not know. The status is then migrated again, from its conditions. So a missing old form must
-//! never lift a hold.
+//! never lift a hold. It may make a pending change need more: without `ChangeAssessed`, release 0.11.0
+//! stages a change that Talos 1.14 could apply at once.
 //!
 //! The module `earlier` of `ichor-core` has what needs more than the object.
 

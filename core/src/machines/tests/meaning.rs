@@ -164,7 +164,11 @@ fn another_order_by_hand_is_no_hold_of_an_earlier_release() {
     let mut machine = inherited(&declared);
     let status = machine.status.get_or_insert_default();
     status.applied_hash = status.config_hash.clone();
-    let facts = compared(&machine, &modules("{name: b}, {name: a}"), &declared);
+    let facts = compared(
+        &overwritten(&machine),
+        &modules("{name: b}, {name: a}"),
+        &declared,
+    );
     assert_eq!(outcome(&facts), ("report", reason::CONVERGED.to_owned()));
 }
 
