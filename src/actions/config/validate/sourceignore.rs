@@ -6,22 +6,26 @@ use std::path::Path;
 
 /// Whether a `.sourceignore` hides a file.
 pub(super) fn is_ignored_by_flux(file: &Path) -> bool {
-    is_ignored(file, ".sourceignore")
+    // Flux takes a byte order mark for a part of the first pattern.
+    is_ignored(file, ".sourceignore", |text| text)
 }
 
 /// Whether a `.gitignore` hides a file.
 pub(super) fn is_ignored_by_git(file: &Path) -> bool {
-    is_ignored(file, ".gitignore")
+    is_ignored(file, ".gitignore", |text| {
+        text.trim_start_matches('\u{feff}')
+    })
 }
 
 /// Whether a file is ignored. Tries the file called `list` in each folder from the file up to the
 /// root of its repository, and the nearest one with a matching pattern decides.
-fn is_ignored(file: &Path, list: &str) -> bool {
+fn is_ignored(file: &Path, list: &str, patterns_of: fn(&str) -> &str) -> bool {
     let file = canonical(file);
     for folder in file.ancestors().skip(1) {
         if let Ok(bytes) = std::fs::read(folder.join(list))
             && let Ok(relative) = file.strip_prefix(folder)
-            && let Some(is_ignored) = last_match_ignores(&String::from_utf8_lossy(&bytes), relative)
+            && let Some(is_ignored) =
+                last_match_ignores(patterns_of(&String::from_utf8_lossy(&bytes)), relative)
         {
             return is_ignored;
         }
@@ -46,8 +50,13 @@ fn last_match_ignores(patterns: &str, file: &Path) -> Option<bool> {
             .ok()?
             .build()
             .ok()?;
-        let found = matcher.matched_path_or_any_parents(file, false);
-        found.inner().map(|glob| !glob.is_whitelist())
+        // The folder of the list itself is no candidate, or `*/` would match every file.
+        file.ancestors()
+            .filter(|path| !path.as_os_str().is_empty())
+            .find_map(|path| {
+                let found = matcher.matched(path, path != file);
+                found.inner().map(|glob| !glob.is_whitelist())
+            })
     })
 }
 
@@ -76,6 +85,14 @@ mod tests {
         ] {
             let file = Path::new("talos/prod/time.yaml");
             assert_eq!(last_match_ignores(patterns, file), want, "{patterns}");
+        }
+        for (patterns, want) in [("*/", None), ("/*/", None), ("*\n!*/", Some(true))] {
+            let beside_list = Path::new("cluster.yaml");
+            assert_eq!(
+                last_match_ignores(patterns, beside_list),
+                want,
+                "{patterns}"
+            );
         }
     }
 }
