@@ -597,9 +597,7 @@ spec:
                     maxItems: 32
                     type: array
                   verdict:
-                    description: >-
-                      Undone, Unhealthy and Lost keep the change from all other machines. The other
-                      values do not.
+                    description: "No other machine gets a change that Talos or a person has Undone, or after which the machine is Unhealthy or Lost (unreachable). That hold has ended if you have Corrected the change, CorrectedInPart or Accepted it. Retrying: the machine has a correction, and is not healthy yet."
                     enum:
                     - Undone
                     - Unhealthy

@@ -5,7 +5,7 @@ use super::outcome::Outcome;
 use super::{errors, output};
 use crate::actions::api::error::bounded;
 use crate::actions::text::rows::visible;
-use crate::runtime::elector::version_of;
+use crate::runtime::lease::version_of;
 use anyhow::Context as _;
 use ichor_core::overview::LEADER_LEASE;
 use k8s_openapi::api::coordination::v1::Lease;

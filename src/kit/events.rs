@@ -189,13 +189,18 @@ impl EventQueue {
     }
 }
 
+/// The text before the name of a field that strict validation has refused.
+const UNKNOWN_FIELD: &str = "strict decoding error: unknown field \"";
+
+/// Whether the API server has refused an object because its CRD lacks a field.
+pub(super) fn is_unknown_field(response: &Status) -> bool {
+    response.message.contains(UNKNOWN_FIELD)
+}
+
 /// Says which field the API server has refused; `None` if the response has another cause.
 fn describe_refusal(response: &Status) -> Option<String> {
     // Strict validation gives no details. Its message begins with the kind.
-    if let Some((_, fields)) = response
-        .message
-        .split_once("strict decoding error: unknown field \"")
-    {
+    if let Some((_, fields)) = response.message.split_once(UNKNOWN_FIELD) {
         let (kind, _) = response.message.split_once(' ')?;
         let (field, _) = fields.split_once('"')?;
         return Some(format!(

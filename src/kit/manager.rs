@@ -100,11 +100,11 @@ impl<'a> Manager<'a> {
         let api = self.api::<K>();
         let list = self.lists.entry(TypeId::of::<K>()).or_insert_with(|| {
             let (events, metrics) = (self.event_queue.clone(), self.metrics.clone());
-            store.subscribe(undecodable::report(events.clone(), metrics));
+            store.subscribe(undecodable::report(events.clone(), metrics.clone()));
             let store = store.clone();
             let list = async move {
                 store.refresh().await;
-                migrated::write_all(&store, &api, &events).await;
+                migrated::write_all(&store, &api, &events, &metrics).await;
             };
             list.boxed().shared()
         });

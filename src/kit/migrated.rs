@@ -3,34 +3,45 @@
 //! No reconciler that reads the store starts before that. An outdated CRD refuses these writes, and
 //! so also stops the calls that no record precedes, such as a drain or the confirmation of a try.
 
-use super::events::EventQueue;
+use super::events::{EventQueue, is_unknown_field};
 use super::keys::Kind;
 use super::status::store_strictly;
 use super::store::Store;
+use crate::runtime::metrics::Metrics;
+use futures::StreamExt as _;
 use kube::{Api, ResourceExt as _};
 use std::time::Duration;
 
 /// Time between two attempts to write a status.
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
+/// Number of statuses that are written at once.
+const CONCURRENCY: usize = 8;
 /// A write that keeps failing is reported once in this many attempts.
 const ATTEMPTS_PER_REPORT: u64 = 30;
 
 /// Writes each migrated status in a store. Returns when the store has the new versions.
-pub(super) async fn write_all<K: Kind>(store: &Store<K>, api: &Api<K>, events: &EventQueue) {
+pub(super) async fn write_all<K: Kind>(
+    store: &Store<K>,
+    api: &Api<K>,
+    events: &EventQueue,
+    metrics: &Metrics,
+) {
     let mut migrated = store.all();
     // The status of an object that was only decoded in part would lose fields.
     migrated.retain(|stored| stored.is_complete() && stored.object().is_migrated());
     if migrated.is_empty() {
         return;
     }
-    for stored in migrated {
-        Box::pin(write(api, stored.object(), events)).await;
-    }
+    futures::stream::iter(migrated)
+        .for_each_concurrent(CONCURRENCY, |stored| async move {
+            Box::pin(write(api, stored.object(), events, metrics)).await;
+        })
+        .await;
     store.refresh().await;
 }
 
 /// Tries to write a status until the API server has shown that the CRD has all of its fields.
-async fn write<K: Kind>(api: &Api<K>, object: &K, events: &EventQueue) {
+async fn write<K: Kind>(api: &Api<K>, object: &K, events: &EventQueue, metrics: &Metrics) {
     let report = |error: kube::Error| {
         let name = object.name_any();
         tracing::warn!(%error, kind = K::NAME, name, "a migrated status could not be written");
@@ -44,13 +55,16 @@ async fn write<K: Kind>(api: &Api<K>, object: &K, events: &EventQueue) {
             Err(kube::Error::Api(status)) if status.is_conflict() || status.is_not_found() => {
                 return;
             }
-            // One invalid value must not stop the other objects.
-            Err(kube::Error::Api(status)) if status.is_invalid() => {
+            // An invalid value, or a policy that denies one object, must not stop the other objects.
+            Err(kube::Error::Api(status))
+                if matches!(status.code, 400 | 403 | 413 | 422) && !is_unknown_field(&status) =>
+            {
                 return report(kube::Error::Api(status));
             }
             Err(error) if attempt.is_multiple_of(ATTEMPTS_PER_REPORT) => report(error),
             Err(_) => {}
         }
+        metrics.reconcile_blocked(K::NAME);
         tokio::time::sleep(RETRY_INTERVAL).await;
     }
 }

@@ -13,20 +13,6 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-/// The annotation with a version of Ichor, and the holder that has written it. It stays in place if the next holder writes none.
-const VERSION: &str = "ichor.maesh.dev/version";
-
-/// Returns the version of the holder of a Lease, if it has noted one.
-pub fn version_of(lease: &Lease) -> Option<&str> {
-    let (version, writer) = lease
-        .metadata
-        .annotations
-        .as_ref()?
-        .get(VERSION)?
-        .split_once(' ')?;
-    (lease::holder(lease) == Some(writer)).then_some(version)
-}
-
 /// The result of an attempt to acquire or renew the lease.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Attempt {
@@ -135,7 +121,7 @@ impl Holder {
                 .entry(annotation.to_owned())
                 .or_insert_with(|| clock::now().to_string());
             annotations.insert(
-                VERSION.to_owned(),
+                lease::VERSION_ANNOTATION.to_owned(),
                 format!("{} {}", env!("CARGO_PKG_VERSION"), self.identity),
             );
         }

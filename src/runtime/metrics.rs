@@ -149,7 +149,7 @@ impl Metrics {
     }
 
     /// Adds the queue of a controller to the metrics.
-    pub fn queue(&self, controller: &'static str, queue: Arc<Queue<String>>) {
+    pub(crate) fn queue(&self, controller: &'static str, queue: Arc<Queue<String>>) {
         let queues = self.queues.clone();
         self.live.add(move || queues.update(controller, &queue));
     }
@@ -188,8 +188,15 @@ impl Metrics {
         }
     }
 
+    /// Records an error that keeps a reconciler from starting.
+    pub(crate) fn reconcile_blocked(&self, controller: &'static str) {
+        self.errors
+            .get_or_create(&ControllerLabels { controller })
+            .inc();
+    }
+
     /// Sets whether this process holds a lease.
-    pub fn leading(&self, lease: &str, held: bool) {
+    pub(crate) fn leading(&self, lease: &str, held: bool) {
         let name = lease.to_owned();
         self.leading
             .get_or_create(&LeaseLabels { name })
@@ -197,23 +204,23 @@ impl Metrics {
     }
 
     /// Counts a reset that is sent.
-    pub fn reset_sent(&self) {
+    pub(crate) fn reset_sent(&self) {
         self.resets.inc();
     }
 
     /// Calls `update` before each scrape, for metrics that are calculated only then.
-    pub fn on_scrape(&self, update: impl Fn() + Send + Sync + 'static) {
+    pub(crate) fn on_scrape(&self, update: impl Fn() + Send + Sync + 'static) {
         self.live.add(update);
     }
 
     /// Updates the metrics that are only read for a scrape.
-    pub fn refresh(&self) {
+    pub(crate) fn refresh(&self) {
         self.process.update();
         self.live.update();
     }
 
     /// Sets the number of undecodable objects of a kind.
-    pub fn undecodable(&self, controller: &'static str, number: usize) {
+    pub(crate) fn undecodable(&self, controller: &'static str, number: usize) {
         self.undecodable
             .get_or_create(&ControllerLabels { controller })
             .set(gauge(number));

@@ -9,6 +9,20 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use k8s_openapi::jiff::Timestamp;
 use std::time::{Duration, Instant};
 
+/// The annotation with a version of Ichor, and the holder that has written it. It stays in place if the next holder writes none.
+pub const VERSION_ANNOTATION: &str = "ichor.maesh.dev/version";
+
+/// Returns the version of the holder of a Lease, if it has noted one.
+pub fn version_of(lease: &Lease) -> Option<&str> {
+    let (version, writer) = lease
+        .metadata
+        .annotations
+        .as_ref()?
+        .get(VERSION_ANNOTATION)?
+        .split_once(' ')?;
+    (holder(lease) == Some(writer)).then_some(version)
+}
+
 /// The durations of a lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Settings {

@@ -65,6 +65,8 @@ pub struct ClusterDigest {
     /// The state of the cluster, if its own status determines it regardless of the machines.
     own: Option<Assessment>,
     pub(super) is_managed: bool,
+    /// Whether the API server still has the status in an old format.
+    pub(super) has_old_format: bool,
     /// The versions of Talos and Kubernetes in the spec, if Ichor configures or upgrades the
     /// cluster.
     pub(super) wanted_versions: Option<[String; 2]>,
@@ -217,6 +219,10 @@ impl ClusterDigest {
                 .map(|dead| dead_members::advice(dead, cluster))
                 .unwrap_or_default(),
             own: assess_by_conditions(cluster).or_else(|| etcd_alarm(cluster)),
+            has_old_format: cluster
+                .status
+                .iter()
+                .any(|status| status.format == ichor_crds::StatusFormat::Migrated),
             is_managed: cluster.is_managed(),
             is_adopted: cluster.labels().contains_key(ADOPTED),
             pruned_at: lost_at(cluster),

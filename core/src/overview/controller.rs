@@ -4,6 +4,7 @@
 //! The statuses cannot show this. They have no heartbeat, so that an idle cluster causes no writes.
 
 use super::{Assessment, Level, minute};
+use crate::cluster::lease::version_of;
 use crate::cluster::webhook_check::Outage;
 use crate::common::time::elapsed;
 use k8s_openapi::api::coordination::v1::Lease;
@@ -18,6 +19,11 @@ const NOT_RUNNING: &str = "NotRunning";
 /// The reason of a webhook that the API server cannot reach.
 const WEBHOOK_UNREACHABLE: &str = "WebhookUnreachable";
 
+/// The reason of a controller that waits for newer CRDs.
+const STATUS_REFUSED: &str = "StatusRefused";
+
+/// Time in which a new leader writes the migrated status of each cluster.
+const MIGRATION_PERIOD: Duration = Duration::from_secs(20);
 /// Time that another replica or a new Pod gets to take an expired Lease.
 const TAKEOVER_PERIOD: Duration = Duration::from_secs(45);
 /// Time that the controller may need to return after a restart of the only control plane.
@@ -31,6 +37,8 @@ pub struct Installation {
     pub controller: Assessment,
     /// Present while a running controller reports that the API server cannot reach the webhook.
     pub webhook_outage: Option<Assessment>,
+    /// Whether the leader must have written each status in the current format by now [strict-statuses].
+    pub is_migration_due: bool,
 }
 
 impl Installation {
@@ -44,6 +52,8 @@ impl Installation {
             None
         };
         Self {
+            is_migration_due: controller.level == Level::Working
+                && lease.is_some_and(|lease| is_migration_due(lease, now)),
             controller,
             webhook_outage: outage.as_ref().map(webhook_outage),
         }
@@ -54,8 +64,29 @@ impl Installation {
         Self {
             controller: controller_not_known(why),
             webhook_outage: None,
+            is_migration_due: false,
         }
     }
+}
+
+/// Whether the leader has led for a while, and is known to write the same format as this program.
+fn is_migration_due(lease: &Lease, now: Timestamp) -> bool {
+    let acquired = lease
+        .spec
+        .as_ref()
+        .and_then(|spec| spec.acquire_time.as_ref());
+    version_of(lease) == Some(env!("CARGO_PKG_VERSION"))
+        && acquired.is_some_and(|acquired| elapsed(acquired.0, now) >= MIGRATION_PERIOD)
+}
+
+/// Assesses a controller that runs, but has not written a migrated status.
+pub(super) fn status_refused(namespace: &str) -> Assessment {
+    let text = format!(
+        "Ichor's controller cannot store statuses, and has stopped all work. Apply the CRDs of Ichor {}. \
+         To see the cause: kubectl get events -n {namespace} --field-selector reason={STATUS_REFUSED}",
+        env!("CARGO_PKG_VERSION")
+    );
+    Assessment::new(Level::Broken, STATUS_REFUSED, text)
 }
 
 fn webhook_outage(outage: &Outage) -> Assessment {

@@ -57,6 +57,8 @@ pub struct Inventory {
     /// Present while the API server cannot reach the webhook. An outage does not affect the state
     /// of other objects.
     webhook_outage: Option<Assessment>,
+    /// Whether the leader must have written each status in the current format by now.
+    is_migration_due: bool,
     /// The upcoming work of each cluster.
     pub agenda: Agenda,
     /// The namespace of the objects, for messages.
@@ -92,6 +94,7 @@ impl Inventory {
         Self {
             leader,
             webhook_outage: None,
+            is_migration_due: false,
             agenda: Agenda::default(),
             namespace: String::new(),
             clusters: BTreeMap::new(),
@@ -113,6 +116,7 @@ impl Inventory {
     pub fn set_installation(&mut self, installation: Installation) {
         self.leader = installation.controller;
         self.webhook_outage = installation.webhook_outage;
+        self.is_migration_due = installation.is_migration_due;
     }
 
     /// Adds or replaces an object.
@@ -258,6 +262,9 @@ impl Inventory {
     /// controller is expected to be down for some minutes. That is reported as progress, not as a
     /// fault.
     pub fn controller(&self) -> Assessment {
+        if self.is_migration_due && self.clusters.values().any(|cluster| cluster.has_old_format) {
+            return super::controller::status_refused(&self.namespace);
+        }
         let stops_ichor = |item: &&Item| {
             let control_planes: Vec<_> = self
                 .members(&item.cluster)
@@ -741,7 +748,7 @@ impl Inventory {
     /// Returns `last`, or the state `NotKnown` if the controller has stopped, because every status
     /// is then stale.
     fn unless_stale(&self, last: Assessment) -> Assessment {
-        if self.leader.level != Level::Broken || self.controller().level != Level::Broken {
+        if self.controller().level != Level::Broken {
             return last;
         }
         let text = format!(

@@ -461,6 +461,32 @@ fn an_unreachable_webhook_is_one_broken_item_while_the_controller_runs() {
 }
 
 #[test]
+fn a_leader_that_has_not_written_the_format_has_stopped() {
+    let own = env!("CARGO_PKG_VERSION");
+    let long_ago = Timestamp::UNIX_EPOCH;
+    for (version, acquired, is_written, want) in [
+        (own, long_ago, false, &["StatusRefused"][..]),
+        (own, long_ago, true, &[]),
+        (own, now(), false, &[]),
+        ("0.11.0", long_ago, false, &[]),
+    ] {
+        let lease = serde_json::from_value(json!({
+            "metadata": {"annotations": {"ichor.maesh.dev/version": format!("{version} a")}},
+            "spec": {"holderIdentity": "a", "acquireTime": acquired, "renewTime": now()},
+        }));
+        let lease = lease.expect("a Lease");
+        let mut cluster = cluster();
+        if is_written {
+            cluster["status"]["format"] = json!(1);
+        }
+        let mut all = inventory(cluster, &[machine("a", "Converged")]);
+        all.set_installation(Installation::of(Some(&lease), "lab", now()));
+        assert_eq!(reasons(&all), want, "{version} {acquired} {is_written}");
+        assert_eq!(all.cluster("prod", now()).level == Working, want.is_empty());
+    }
+}
+
+#[test]
 fn a_working_cluster_may_still_need_a_person() {
     let ready = [machine("a", "Converged")];
     for (end, level, want) in [

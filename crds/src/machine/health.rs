@@ -112,7 +112,7 @@ impl ControllerFault {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct FailedChange {
-    /// Undone, Unhealthy and Lost keep the change from all other machines. The other values do not.
+    /// No other machine gets a change that Talos or a person has Undone, or after which the machine is Unhealthy or Lost (unreachable). That hold has ended if you have Corrected the change, CorrectedInPart or Accepted it. Retrying: the machine has a correction, and is not healthy yet.
     pub verdict: Verdict,
     /// Patches that still have a part of the change.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

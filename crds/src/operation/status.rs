@@ -136,7 +136,7 @@ pub struct OperationWait {
     /// Reason of the condition Waiting.
     #[schemars(length(max = 64))]
     pub reason: String,
-    /// The reason, or a more exact cause.
+    /// The reason again, or a more exact one, such as MachinePaused.
     #[schemars(length(max = 64))]
     pub cause: String,
     /// Time when the cause began.

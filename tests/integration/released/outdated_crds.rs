@@ -11,7 +11,6 @@ use ichor_ground::{Controller, Kubectl, World, ensure_eq, eventually, paths, pro
 use serde_json::{Value, json};
 use std::fs::File;
 use std::io::read_to_string;
-use std::time::Duration;
 
 const CLUSTER: &str = "converged-0fd02474";
 
@@ -55,7 +54,14 @@ async fn no_machine_changes_until_the_crds_are_applied() -> Result<()> {
     })
     .await
     .map_err(|error| controller.explain(&error))?;
-    tokio::time::sleep(Duration::from_secs(1)).await;
+    // The alert about failing reconciles counts the refused writes.
+    eventually("several refused writes", async || {
+        let (_, metrics) = controller.get("/metrics").await?;
+        let errors = "controller_runtime_reconcile_errors_total{controller=\"taloscluster\"} ";
+        let count = metrics.lines().find_map(|line| line.strip_prefix(errors));
+        Ok(count.filter(|count| !["0", "1"].contains(count)).map(drop))
+    })
+    .await?;
     cluster.check_calls()?;
     cluster.check_objects().await?;
     // The CRD of patches has not changed, so this shows that no reconciler has started.

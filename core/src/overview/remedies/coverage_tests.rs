@@ -58,7 +58,7 @@ const WITHOUT_STEP: [WithoutStep; 11] = [
     },
     WithoutStep {
         source: "overview/controller.rs",
-        remedy_in_message: "NotRunning WebhookUnreachable",
+        remedy_in_message: "NotRunning StatusRefused WebhookUnreachable",
         never_asks: "",
     },
     // `operation_steps` matches every state of an operation. These reasons are therefore tested

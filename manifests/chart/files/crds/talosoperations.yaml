@@ -1131,7 +1131,7 @@ spec:
                 description: What the operation waits for.
                 properties:
                   cause:
-                    description: The reason, or a more exact cause.
+                    description: The reason again, or a more exact one, such as MachinePaused.
                     maxLength: 64
                     type: string
                   needsManualAction:
