@@ -1,6 +1,6 @@
 //! The webhook's own serving CA and certificate, in one Secret that every replica may renew.
 //!
-//! Steps: read the Secret and the CAs in the webhook configurations ([`Injected`]), [`plan`] one step, [`carry_out`]
+//! Steps: read the Secret and the CAs in the webhook configurations ([`Injected`]), [`plan()`] one step, [`carry_out`]
 //! the step, write the Secret with its resourceVersion (if another replica was faster, start again), inject
 //! [`ServingSecret::ca_bundle`], then [`ServedCertificate::offer`] the leaf. A new CA is in every webhook
 //! configuration, and long enough for every API server to have seen it, before it issues a certificate. So no handshake

@@ -59,17 +59,15 @@ pub use cluster::{
 };
 pub(crate) use cni::CniHandoverStatus;
 pub use cni::{CiliumSettings, CniHandover, CniHandoverPhase, CniProvider, CniSettings};
-pub(crate) use earlier::Inherited;
-pub use earlier::InheritedEffects;
 pub use etcd::{DeadMember, DeadMembers, DefragmentPolicy, EtcdAlarm, EtcdDatabase, EtcdWipe};
 pub use hardware::{BootImage, Hardware, HardwareDisk, HardwareLink};
 pub use identity::{IdentityMatch, MachineIdentity};
 pub use machine::{
     Approval, ControllerFault, ControllerWarning, EXPLANATION_MAX, EncryptionRecord, FailedChange,
-    HealthState, ImageRecord, Install, InstallationRecord, MachineAddressing, MachineHealth,
-    MachineNetwork, MachineRole, RebootRecord, Route, ServersRecord, SettingsRecord, Taint,
-    TalosMachine, TalosMachineSpec, TalosMachineStatus, TrialRecord, TryRecord, UnprovenChange,
-    Verdict,
+    HealthState, ImageRecord, InheritedEffects, Install, InstallationRecord, MachineAddressing,
+    MachineHealth, MachineNetwork, MachineRole, RebootRecord, Route, ServersRecord, SettingsRecord,
+    Taint, TalosMachine, TalosMachineSpec, TalosMachineStatus, TrialRecord, TryRecord,
+    UnprovenChange, Verdict,
 };
 pub use meta::{LocalReference, condition};
 pub use node_labels::{NODE_ROLE, is_worker_role, kubelet_may_set};

@@ -172,13 +172,13 @@ impl Trial {
 }
 
 impl Patch {
-    /// Applies the patch to a representative configuration (such as a [`sample`](crate::sample)), and returns the
+    /// Applies the patch to a representative configuration (such as a [`sample`](crate::sample())), and returns the
     /// problems of the result. Like a render, it skips deletions of values that do not exist.
     pub fn try_on(&self, base: &Config) -> Result<Trial, Error> {
         self.try_with(base, &Baseline::of(base))
     }
 
-    /// Like [`Self::try_on`] with the [`sample`](crate::sample) of a contract, which is prepared only once. `None` if the
+    /// Like [`Self::try_on`] with the [`sample`](crate::sample()) of a contract, which is prepared only once. `None` if the
     /// contract has no sample.
     pub fn try_on_sample(
         &self,

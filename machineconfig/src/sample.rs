@@ -42,7 +42,7 @@ macro_rules! sample {
 
 macro_rules! samples {
     ($($version:literal),*) => {
-        /// The version contracts with a [`sample`], in ascending order.
+        /// The version contracts with a [`sample()`], in ascending order.
         pub const CONTRACTS: &[&str] = &[$($version),*];
 
         static SAMPLES: [[Sample; 2]; CONTRACTS.len()] =

@@ -160,3 +160,8 @@ impl OperationExt for TalosOperation {
         self.status.as_ref()?.failure_reason.as_deref()
     }
 }
+
+/// Returns `status.wait.reason`. An operation that has failed does not wait.
+pub(crate) fn waiting_reason(operation: &TalosOperation) -> Option<&str> {
+    Some(&operation.status.as_ref()?.wait.as_ref()?.reason)
+}

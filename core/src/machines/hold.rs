@@ -78,12 +78,6 @@ pub(super) fn approve(machine: &TalosMachine, suggestion: Suggestion) -> String 
     format!("ichor machine approve {name}{role} -n {namespace}")
 }
 
-/// Returns the command that approves a machine which has a role already.
-pub(super) fn approve_again(machine: &TalosMachine) -> String {
-    let (name, namespace) = (machine.name_any(), machine.namespace().unwrap_or_default());
-    format!("ichor machine approve {name} -n {namespace}")
-}
-
 /// Sets the condition `Ready`.
 pub(super) fn set_ready(
     status: &mut TalosMachineStatus,

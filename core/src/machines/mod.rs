@@ -4,10 +4,12 @@
 //! [`decide`] turns the [`Facts`] into one [`Plan`], which leaves no choice to its executor.
 
 pub mod change;
+mod conditions;
 mod facts;
 mod health;
 mod hold;
 mod inside;
+mod installer_error;
 mod joining;
 pub mod patches;
 mod plan;
@@ -33,6 +35,7 @@ pub(crate) use change::tries::risks_only_kubelet;
 pub(crate) use change::tries::{may_miss_try, tried_address};
 pub use change::tries::{tries_api_server, tries_kubelet};
 pub(crate) use change::verdict::{needs_failed_patches, needs_render};
+pub(crate) use conditions::derive_conditions;
 pub use facts::comparison::{Comparison, DryRun};
 pub(crate) use facts::comparison::{Outcome, Upkeep};
 pub use facts::groups::FirstRender;
@@ -55,9 +58,9 @@ pub(crate) use health::servers::needs_servers;
 pub(crate) use health::subnets::needs_subnets;
 pub(crate) use health::volumes::{has_unready_volumes, needs_volumes};
 pub(crate) use hold::Hold;
+pub use installer_error::INSTALLER_HAS_RUN;
+pub(crate) use installer_error::describe_failed_installation;
 pub(crate) use joining::bootstrap::needs_evidence;
-pub use joining::installation::INSTALLER_HAS_RUN;
-pub(crate) use joining::installation::describe_failed_installation;
 pub(crate) use joining::order::is_joining;
 pub use joining::order::{affects_others, is_new, is_waiting, may_be_joining};
 pub use joining::record::{
@@ -69,7 +72,6 @@ pub(crate) use plan::{Plan, decide};
 pub(crate) use power::{is_left_off, staged_warning};
 pub use rules::needs_edit;
 pub(crate) use rules::responds_unhealthy;
-pub(crate) use status::conditions::derive_conditions;
 pub(crate) use status::report::LONG_WAITS;
 pub use status::report::Report;
 pub use status::{first_status, notices};

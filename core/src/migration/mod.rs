@@ -6,7 +6,7 @@
 //! lines. `scenes` decides which machines need the new lines, and `proof` compares the settings
 //! before and after.
 //!
-//! [`plan`] migrates the patches of one cluster. [`plan_files`] migrates files, which hold either
+//! [`plan()`] migrates the patches of one cluster. [`plan_files`] migrates files, which hold either
 //! Ichor's objects or plain Talos patches for talosctl.
 
 mod command_line;

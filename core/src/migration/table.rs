@@ -63,7 +63,7 @@ pub(super) enum Fate {
     Owned,
     /// The name servers, each of which becomes a map.
     Addresses,
-    /// The arguments of the API server, of which the document rejects [`DENIED_ARGUMENTS`].
+    /// The arguments of the API server, some of which the document rejects.
     Arguments,
     /// The name of the CNI, which decides whether the Flannel document exists.
     Cni,

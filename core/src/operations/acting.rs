@@ -2,8 +2,8 @@
 
 use super::conflicts::{awaits_endpoint, holds_configurations, is_over, may_act_on};
 use super::kinds::{Kind, NodeAction, Request};
-use super::queue::waiting_reason;
 use super::reboot_policy::is_policy_reboot;
+use crate::common::accessors::waiting_reason;
 use crate::last_change::{staged_hash, trial_record};
 use crate::machines::Actor;
 use crate::reclaim::CompetingReclaim;

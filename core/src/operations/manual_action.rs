@@ -75,7 +75,7 @@ fn grace_period(cause: &str) -> Option<Duration> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::operations::queue::waiting_reason;
+    use crate::common::accessors::waiting_reason;
     use crate::operations::tests::{SETTINGS, at, snapshot};
     use crate::operations::{Halt, OperationFacts};
     use ichor_crds::OperationKind;

@@ -2,7 +2,7 @@
 //!
 //! [`entry()`] decides whether an operation may continue: it may be paused, wait for a person, or be a copy. The planner of its kind (`kinds`)
 //! turns the request into batches of machines with steps, in one stage or several. [`next`] selects the machines to work on, `preflight` checks them, `steps` decides about one step for
-//! each, and [`conclude`] turns their progress into one status. The shutdown of a cluster has its own state machine (`shutdown`).
+//! each, and [`conclude()`] turns their progress into one status. The shutdown of a cluster has its own state machine (`shutdown`).
 
 pub mod acting;
 mod batch;

@@ -5,6 +5,7 @@
 use super::steps::window;
 use super::{Kind, OperationFacts, Start, Wait, is_over};
 use crate::OperationExt as _;
+use crate::common::accessors::waiting_reason;
 use ichor_crds::conditions::machine::OUTSIDE_WINDOW;
 use ichor_crds::conditions::operation::{AWAITING_SNAPSHOT, QUEUED};
 use ichor_crds::{MachineOperationPhase, OperationPhase, TalosOperation};
@@ -15,11 +16,6 @@ use kube::ResourceExt as _;
 pub(crate) fn order_key(operation: &TalosOperation) -> (Option<Timestamp>, String) {
     let created = operation.metadata.creation_timestamp.as_ref();
     (created.map(|time| time.0), operation.name_any())
-}
-
-/// Returns `status.wait.reason`. An operation that has failed does not wait.
-pub(crate) fn waiting_reason(operation: &TalosOperation) -> Option<&str> {
-    Some(&operation.status.as_ref()?.wait.as_ref()?.reason)
 }
 
 /// Whether an operation waits for a maintenance window, or is queued behind an older rollout.

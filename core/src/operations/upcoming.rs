@@ -5,9 +5,10 @@
 
 use super::kinds::{Kind, all_steps};
 use super::preflight::is_held;
-use super::queue::{is_scheduled, waiting_reason};
+use super::queue::is_scheduled;
 use super::steps::{Step, pull};
 use crate::cluster::drain::is_switched_off;
+use crate::common::accessors::waiting_reason;
 use ichor_crds::MachineOperationPhase::{Completed, InProgress, Pending};
 use ichor_crds::conditions::operation::PAUSED;
 use ichor_crds::{TalosCluster, TalosOperation};

@@ -2,8 +2,9 @@
 
 use super::SCHEDULED;
 use super::{DELAYED, UNCONFIRMED};
+use crate::common::accessors::waiting_reason;
 use crate::operations::preflight::{losses, unaccepted, unconfirmed_claims};
-use crate::operations::queue::{is_scheduled, waiting_reason};
+use crate::operations::queue::is_scheduled;
 use crate::operations::shutdown::is_incomplete;
 use crate::operations::steps::pull;
 use crate::operations::{PAUSE_REASONS, Request, manual_action, was_withdrawn};

@@ -9,48 +9,9 @@ use crate::conditions::{
 use crate::text::bounded;
 use crate::{
     ControllerFault, ControllerWarning, EXPLANATION_MAX, EncryptionRecord, FailedChange,
-    HealthState, MachineHealth, TalosMachineStatus, Verdict,
+    HealthState, InheritedEffects, MachineHealth, TalosMachineStatus, Verdict,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-use kube::KubeSchema;
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
-
-/// Waits that an earlier release has begun. They continue, because upgrading Ichor must not change a
-/// machine.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct Inherited {
-    /// Whether a person must continue after a failure of the last change.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub change: Option<bool>,
-    /// Reboots and wipes that the pending change needs until you edit it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(with = "InheritedEffects")]
-    pub effects: Option<InheritedEffects>,
-}
-
-impl Inherited {
-    /// Whether no wait is inherited.
-    #[expect(
-        clippy::trivially_copy_pass_by_ref,
-        reason = "serde passes a reference"
-    )]
-    pub fn is_empty(&self) -> bool {
-        *self == Self::default()
-    }
-}
-
-/// How an earlier release has assessed the configuration in `status.configHash`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub enum InheritedEffects {
-    /// Each setting has the effect that it has in the worst case, as up to 0.5.0.
-    WorstCase,
-    /// Removing the size limit of EPHEMERAL needs a wipe, and `machine.features` a reboot, as in 0.6.0.
-    WipeForEphemeral,
-    /// `machine.features` needs a reboot, as in 0.7.0.
-    RebootForFeatures,
-}
 
 /// The message with which releases up to 0.5.0 marked a change as corrected. They accepted an edit
 /// of any one part as a correction.
@@ -175,7 +136,8 @@ fn migrate_inherited_change(status: &mut TalosMachineStatus) {
 }
 
 /// From 0.6.0 on, a release wrote `ChangeAssessed` if facts of the machine had decided what its
-/// change needs. The reason shows which rules it knew.
+/// change needs. Only 0.6.0 gave it the reason `ChangeAssessed`, and 0.7.0 had no
+/// `ByMachineWithFeatures`.
 fn migrate_inherited_effects(status: &mut TalosMachineStatus) {
     let assessed = take(&mut status.conditions, "ChangeAssessed");
     status.inherited.effects = match assessed.as_ref().map(|marker| marker.reason.as_str()) {

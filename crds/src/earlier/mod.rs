@@ -19,8 +19,6 @@ mod operation;
 #[cfg(test)]
 mod tests;
 
-pub use machine::{Inherited, InheritedEffects};
-
 use crate::{
     StatusFormat, TalosCluster, TalosClusterSpec, TalosClusterStatus, TalosMachine,
     TalosMachineSpec, TalosMachineStatus, TalosOperation, TalosOperationSpec, TalosOperationStatus,

@@ -1,6 +1,7 @@
 //! TalosMachine: a machine, named by its SMBIOS UUID.
 
 mod health;
+mod inherited;
 mod network;
 mod status;
 
@@ -8,6 +9,7 @@ pub use health::{
     ControllerFault, ControllerWarning, EXPLANATION_MAX, FailedChange, HealthState, MachineHealth,
     ServersRecord, Verdict,
 };
+pub use inherited::InheritedEffects;
 pub use network::{MachineAddressing, MachineNetwork, Route};
 pub use status::{
     EncryptionRecord, ImageRecord, InstallationRecord, RebootRecord, SettingsRecord,

@@ -1,7 +1,8 @@
 //! The status of a TalosMachine.
 
+use super::inherited::Inherited;
 use super::{ControllerWarning, EXPLANATION_MAX, FailedChange, MachineHealth, ServersRecord};
-use crate::{Acceptance, BootImage, Hardware, Inherited, RiskyChange};
+use crate::{Acceptance, BootImage, Hardware, RiskyChange};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::KubeSchema;
 use serde::{Deserialize, Serialize};

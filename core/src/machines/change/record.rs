@@ -8,7 +8,7 @@ use super::reboot::recorded_staged_hash;
 use super::send::{Call, Mode, Sent, on_send};
 use crate::config::configuration::Update;
 use crate::last_change::{ChangeState, LastChange};
-use crate::machines::status::conditions::derive_conditions;
+use crate::machines::conditions::derive_conditions;
 use crate::machines::{Facts, Settings};
 use ichor_crds::TalosMachineStatus;
 

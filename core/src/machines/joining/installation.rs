@@ -4,21 +4,17 @@
 //! maintenance mode. But an installer that has begun to write may leave the configuration on a disk
 //! that does not boot. Talos then treats that disk as installed, so it must be erased first.
 
-use crate::MachineExt as _;
 use crate::common::time::in_words;
 use crate::machines::Settings;
 use crate::machines::facts::{Facts, Reading};
-use crate::machines::hold::{Hold, approve_again};
+use crate::machines::hold::Hold;
+use crate::machines::installer_error::{
+    ERASE_FIRST, INSTALLER_HAS_RUN, approve_again, describe_installer_error,
+};
 use crate::machines::joining::order::is_new;
 use ichor_crds::conditions::machine::INSTALLING;
 use ichor_crds::text::bounded;
 use ichor_crds::{EXPLANATION_MAX, TalosMachine, TalosMachineStatus};
-
-/// The text in Talos's error that shows that the installer has run, and may have written to the
-/// disk.
-pub const INSTALLER_HAS_RUN: &str = "exit code";
-
-const ERASE_FIRST: &str = "erase its disk with a rescue system, because Talos would use the configuration there and not install again. Then boot Talos";
 
 /// Returns the hold of a machine that responds, but whose installation has failed.
 pub(crate) fn failed_installation_hold(facts: &Facts, settings: &Settings) -> Option<Hold> {
@@ -54,35 +50,6 @@ fn stored_error<'a>(machine: &'a TalosMachine, boot_id: Option<&str>) -> Option<
     } else {
         None
     }
-}
-
-/// Describes the error of a machine's installer, and how to start over.
-pub(crate) fn describe_installer_error(machine: &TalosMachine, error: &str) -> String {
-    format!(
-        "{}, and approve it again: {}",
-        describe_failed_installation(error, machine.is_control_plane()),
-        approve_again(machine)
-    )
-}
-
-/// Describes the installation error `why`, and how to get the machine back into maintenance mode.
-pub fn describe_failed_installation(why: &str, is_control_plane: bool) -> String {
-    if !why.contains(INSTALLER_HAS_RUN) {
-        return format!(
-            "installation: {why}. Talos tries again. If the image or the disk is wrong, correct it, restart the machine"
-        );
-    }
-    // Talos joins etcd by itself. So give this advice for every control plane, because it may have
-    // joined by the time that somebody reads the message.
-    let leave = if is_control_plane {
-        "If the machine has joined the etcd of other control planes, first run talosctl etcd leave on it. "
-    } else {
-        ""
-    };
-    format!(
-        "installation: {why}. The disk may not boot, even if Talos goes on from its boot medium. {leave}Unless another attempt succeeds, fix the \
-         cause that the console shows, and {ERASE_FIRST}"
-    )
 }
 
 /// Returns advice for a silent machine that has never reached the stage `running`. The stage

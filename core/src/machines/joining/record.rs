@@ -5,10 +5,10 @@ use crate::Recorded;
 use crate::common::time::truncate_to_seconds;
 use crate::config::configuration::Rendered;
 use crate::last_change::Record;
+use crate::machines::conditions::derive_conditions;
 use crate::machines::facts::Facts;
 use crate::machines::hold::set_ready;
 use crate::machines::joining::bootstrap::has_retry;
-use crate::machines::status::conditions::derive_conditions;
 use crate::talos::calls::{Answer, NotCarriedOut};
 use ichor_crds::conditions::{BOOTSTRAP_LOST, machine as reason};
 use ichor_crds::{

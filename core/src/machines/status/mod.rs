@@ -1,6 +1,5 @@
 //! Builds the status of a TalosMachine, and its Events.
 
-pub(super) mod conditions;
 pub(super) mod report;
 
 use crate::HasConditions as _;

@@ -19,9 +19,9 @@ use crate::machines::change::tries::{
     has_ready_node, risks_only_api_server, risks_only_kubelet, running_hash, runs_tried,
     tries_api_server, tries_kubelet,
 };
+use crate::machines::conditions::derive_conditions;
 use crate::machines::health::readiness::{set_health, unhealthy_hold};
 use crate::machines::hold::set_ready;
-use crate::machines::status::conditions::derive_conditions;
 use crate::machines::{ControllerLog, Facts, Report, Settings, rules};
 use crate::talos::address::record_address;
 use crate::talos::health::{ApiServer, Node};

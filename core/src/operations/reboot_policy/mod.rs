@@ -7,7 +7,7 @@
 //!
 //! - [`decide`] starts an operation when a machine is due.
 //! - `revise` updates the entries of that operation when the machines change.
-//! - [`progress`] tells a machine what its reboot waits for.
+//! - [`progress()`] tells a machine what its reboot waits for.
 
 mod progress;
 mod revise;

@@ -4,13 +4,13 @@
 //! shows how to continue, the operation does so instead of waiting for a resume.
 
 use super::{due_reboot, is_rolling, may_reboot, staged_change};
+use crate::common::accessors::waiting_reason;
 use crate::common::time::elapsed;
 use crate::earlier::change::may_have_inherited_change;
 use crate::last_change::{ChangeState, Content, Release, reboot_record, unproven_content};
 use crate::machines::change::gate;
 use crate::machines::testing::is_failing_after_boot;
 use crate::operations::kinds::{MACHINES_MAX, canary, one_at_a_time};
-use crate::operations::queue::waiting_reason;
 use crate::operations::steps::{StagedConfiguration, Step, window};
 use crate::operations::{CONSENT, OperationFacts, worker_first};
 use crate::talos::membership::{is_healthy, is_powered_off, is_ready, is_running, is_silent};

@@ -2,10 +2,10 @@
 
 use super::versions::upgrade_step;
 use super::wording::{GOES_ON, in_git};
+use crate::common::accessors::waiting_reason;
 use crate::git::repeats::file_remedy;
 use crate::git::tools::Tool;
 use crate::operations::preflight::{unaccepted, unconfirmed_claims};
-use crate::operations::queue::waiting_reason;
 use crate::operations::{Kind, Request, wipe};
 use crate::overview::inventory::{CLUSTER, MACHINE};
 use crate::overview::machine::UNREACHABLE;

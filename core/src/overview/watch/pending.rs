@@ -1,11 +1,12 @@
 //! Finds the work that the state of an object does not show. A machine on trial is shown as
 //! healthy, and a machine that is about to be repaired is shown as broken.
 
+use crate::common::accessors::waiting_reason;
 use crate::common::time::elapsed;
 use crate::git::tools::Tool;
 use crate::last_change::{ChangeState, LastChange};
 use crate::machines::testing::{STATIC_PODS_SETTLES, TestLimits};
-use crate::operations::queue::{is_scheduled, waiting_reason};
+use crate::operations::queue::is_scheduled;
 use crate::operations::{Kind, is_over, step_label};
 use crate::overview::activities::RESTART_PERIOD;
 use crate::overview::inventory::PATCH;

@@ -241,7 +241,7 @@ impl Verifier {
     }
 }
 
-/// The list must be exactly [clientAuth].
+/// The list must be exactly `[clientAuth]`.
 fn only_client(usage: &ExtendedKeyUsage<'_>) -> bool {
     let others = [
         usage.any,

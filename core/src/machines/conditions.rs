@@ -1,7 +1,7 @@
 //! Derives conditions from the fields of a machine's status [migrate-on-read]. They are for people
-//! and for other tools: no decision reads them.
+//! and for other tools.
 
-use crate::machines::joining::installation::describe_installer_error;
+use super::installer_error::describe_installer_error;
 use ichor_crds::conditions::{
     CHANGE_FAILED, CONTROLLER_WARNING, FAILED_CHECKS, FAILED_PATCHES, HEALTHY, INSTALLER_FAILED,
     NAME_SERVERS_CHECK, UNSAFE_TO_REBOOT, change, machine::INSTALLING,
