@@ -12,7 +12,7 @@ pub use status::{
     OperationWait, RebootOrder, StorageProblem, TalosOperationStatus, VolumeCheck,
 };
 
-use crate::{Acceptance, LocalReference, MachineTarget, OperationKind};
+use crate::{Acceptance, LocalReference, OperationKind};
 use kube::{CustomResource, KubeSchema};
 use serde::{Deserialize, Serialize};
 
@@ -166,27 +166,5 @@ impl TalosOperationSpec {
             ca_rotation: None,
             shutdown: None,
         }
-    }
-
-    /// Whether the operation rolls through many machines. Most of these honour the maintenance windows and health checks of their cluster.
-    pub fn is_rollout(&self) -> bool {
-        self.rolling_reboot.is_some()
-            || self.talos_upgrade.is_some()
-            || self.kubernetes_upgrade.is_some()
-            || self.cilium_upgrade.is_some()
-            || self.kind == OperationKind::EtcdDefragment
-            || self.ca_rotation.is_some()
-    }
-
-    /// Returns the machines that a rollout selects; `None` for all.
-    pub fn target(&self) -> Option<&MachineTarget> {
-        let reboot = self
-            .rolling_reboot
-            .as_ref()
-            .and_then(|it| it.target.as_ref());
-        reboot.or(self
-            .talos_upgrade
-            .as_ref()
-            .and_then(|it| it.target.as_ref()))
     }
 }

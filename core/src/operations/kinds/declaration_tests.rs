@@ -85,15 +85,6 @@ fn the_admission_policies_have_the_declared_verbs() {
 }
 
 #[test]
-fn the_released_methods_of_the_spec_agree_with_the_declarations() {
-    for (name, spec) in requests() {
-        let kind = Kind::of(&spec);
-        assert_eq!(spec.is_rollout(), kind.is_rollout(), "{name}");
-        assert_eq!(spec.target(), kind.target(), "{name}");
-    }
-}
-
-#[test]
 fn only_an_urgent_defragmentation_passes_a_paused_rollout() {
     let rollout = TalosOperationSpec::new("prod", OperationKind::EtcdDefragment);
     let mut urgent = rollout.clone();

@@ -221,7 +221,8 @@ impl World {
                 .count()
         };
         let after = self.status(at);
-        let is_gated = self.operations[at].spec.is_rollout() && before.stage == after.stage;
+        let is_gated = crate::operations::kinds::Kind::of(&self.operations[at].spec).is_rollout()
+            && before.stage == after.stage;
         let has_started =
             is_gated && pending(&after) + skipped(&after) < pending(&before) + skipped(&before);
         assert!(
