@@ -489,16 +489,23 @@ async fn the_last_taint_removed_during_a_pause_leaves_the_node_afterwards() -> R
     let nodes: Api<Node> = Api::all(plane.client().await?);
     let is_kept = is_tainted(&nodes, &worker).await?;
     ensure!(is_kept, "the Node was changed during the pause");
-    // The first attempts fail, because a second Node has the same UUID.
-    let twin =
-        json!({"metadata": {"name": "untaint-twin"}, "status": {"nodeInfo": {"systemUUID": name}}});
-    let twin = serde_json::from_value(twin)?;
-    nodes.create(&PostParams::default(), &twin).await?;
+    // The first attempts fail, because other Nodes have the same UUID. Ichor lists the Nodes again if their number has changed. Other
+    // tests delete Nodes meanwhile, which could hide a single twin.
+    let twins = ["a", "b", "c", "d", "e"].map(|letter| format!("untaint-twin-{letter}"));
+    for twin in &twins {
+        let twin =
+            json!({"metadata": {"name": twin}, "status": {"nodeInfo": {"systemUUID": name}}});
+        nodes
+            .create(&PostParams::default(), &serde_json::from_value(twin)?)
+            .await?;
+    }
     cluster.set(&json!({"paused": null})).await?;
-    cluster.wait_for_message(&worker, "is not changed").await?;
-    nodes
-        .delete("untaint-twin", &DeleteParams::default())
+    cluster
+        .wait_for_message(&worker, "has the same system UUID")
         .await?;
+    for twin in &twins {
+        nodes.delete(twin, &DeleteParams::default()).await?;
+    }
     let removed = eventually("the Node to lose its taint", async || {
         let node = nodes.get(worker.name()).await?;
         ensure!(!node.labels().contains_key(ROLE), "it still has its role");
