@@ -156,12 +156,7 @@ export function List<T extends { name: string }>({ label, rows, columns }: ListP
  * Condition types that are not meant for users. Reconciling and Stalled repeat Ready for other
  * tools, and the rest repeat ChangeFailed.
  */
-const HIDDEN_CONDITIONS = [
-  "Reconciling",
-  "Stalled",
-  "FailedChecks",
-  "FailedPatches",
-];
+const HIDDEN_CONDITIONS = ["Reconciling", "Stalled", "FailedChecks", "FailedPatches"];
 
 /**
  * Lists the conditions of an object. Each message omits the clauses that are in `alreadyShown` or
