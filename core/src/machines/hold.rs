@@ -70,12 +70,20 @@ impl Hold {
 
 /// Returns the command that approves the machine, with the suggested role if it has none.
 pub(super) fn approve(machine: &TalosMachine, suggestion: Suggestion) -> String {
+    match machine.spec.role {
+        Some(_) => approve_again(machine),
+        None => approve_with(machine, &format!(" --role {}", suggestion.role())),
+    }
+}
+
+/// Returns the command that approves a machine which has a role already.
+pub(super) fn approve_again(machine: &TalosMachine) -> String {
+    approve_with(machine, "")
+}
+
+fn approve_with(machine: &TalosMachine, flags: &str) -> String {
     let (name, namespace) = (machine.name_any(), machine.namespace().unwrap_or_default());
-    let role = match machine.spec.role {
-        Some(_) => String::new(),
-        None => format!(" --role {}", suggestion.role()),
-    };
-    format!("ichor machine approve {name}{role} -n {namespace}")
+    format!("ichor machine approve {name}{flags} -n {namespace}")
 }
 
 /// Sets the condition `Ready`.

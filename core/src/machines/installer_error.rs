@@ -1,8 +1,8 @@
 //! Describes an error of Talos's installer, with its remedy.
 
+use super::hold::approve_again;
 use crate::MachineExt as _;
 use ichor_crds::TalosMachine;
-use kube::ResourceExt as _;
 
 /// The text in Talos's error that shows that the installer has run, and may have written to the
 /// disk.
@@ -37,10 +37,4 @@ pub fn describe_failed_installation(why: &str, is_control_plane: bool) -> String
         "installation: {why}. The disk may not boot, even if Talos goes on from its boot medium. {leave}Unless another attempt succeeds, fix the \
          cause that the console shows, and {ERASE_FIRST}"
     )
-}
-
-/// Returns the command that approves a machine which has a role already.
-pub(super) fn approve_again(machine: &TalosMachine) -> String {
-    let (name, namespace) = (machine.name_any(), machine.namespace().unwrap_or_default());
-    format!("ichor machine approve {name} -n {namespace}")
 }

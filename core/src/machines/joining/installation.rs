@@ -7,10 +7,8 @@
 use crate::common::time::in_words;
 use crate::machines::Settings;
 use crate::machines::facts::{Facts, Reading};
-use crate::machines::hold::Hold;
-use crate::machines::installer_error::{
-    ERASE_FIRST, INSTALLER_HAS_RUN, approve_again, describe_installer_error,
-};
+use crate::machines::hold::{Hold, approve_again};
+use crate::machines::installer_error::{ERASE_FIRST, INSTALLER_HAS_RUN, describe_installer_error};
 use crate::machines::joining::order::is_new;
 use ichor_crds::conditions::machine::INSTALLING;
 use ichor_crds::text::bounded;
