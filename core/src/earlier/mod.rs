@@ -1,8 +1,8 @@
-//! Interprets what earlier releases have stored, where the object alone is not enough
+//! Interprets what earlier releases have stored, where no migration can replace it
 //! [migrate-on-read].
 //!
-//! Each function here needs a render, a Lease or a reading of a machine. The module `earlier` of
-//! `ichor-crds` migrates everything else.
+//! Such a record is unfinished work that must continue, or it has a meaning only together with a
+//! render, a Lease or a reading of a machine. The module `earlier` of `ichor-crds` migrates the rest.
 
 pub(crate) mod change;
 pub(crate) mod effects;
