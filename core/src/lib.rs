@@ -1,8 +1,8 @@
 //! The decisions of Ichor. They are pure functions, which take what was observed and return what to
 //! do. Nothing here can use the network or read a clock.
 //!
-//! Only `machine_reconciler` is not pure: it orders the reads and the calls for one machine,
-//! through traits that the controller and the simulation implement.
+//! Only `machine_reconciler` and `operation_reconciler` are not pure: they order the reads and the
+//! calls for one object, through traits that the controller and the simulation implement.
 //!
 //! Each module is one subject. .github/CONTRIBUTING.md has the map.
 
@@ -18,6 +18,7 @@ pub mod last_change;
 pub mod machine_reconciler;
 pub mod machines;
 pub mod migration;
+pub mod operation_reconciler;
 pub mod operations;
 pub mod overview;
 pub mod policies;

@@ -99,7 +99,7 @@ pub async fn at_most_once<K: Reported, O, A: Default + Sync, F: Future<Output = 
 
 /// Writes what followed from a recorded call, but no Events. If the object was changed meanwhile or the API server is busy, the object is
 /// read again. `amended` returns the new status, or `None` if the object no longer has the record. If all attempts fail, the record remains.
-async fn amend<K: Reported>(
+pub async fn amend<K: Reported>(
     api: &Api<K>,
     recorded: &K,
     amended: impl Fn(&K) -> Option<K::Status> + Send + Sync,

@@ -1,11 +1,16 @@
-//! Keeps the disruption lock of a deleted operation for as long as one of its machines may still be
-//! carrying out a call, such as a reboot [hold-lock-until-gone].
+//! Cleans up after a deleted operation. Its disruption lock stays for as long as one of its machines
+//! may still be carrying out a call, such as a reboot [hold-lock-until-gone].
 
 use super::context::{Context, purpose};
+use super::execute::write_machine;
 use futures::future::join_all;
-use ichor_core::Parsed;
-use ichor_core::operations::{has_had_effect, has_installed, only_reboot, outstanding_calls};
-use ichor_crds::{MachineOperationStatus, TalosOperation};
+use ichor_core::cluster::disruption::Transition as _;
+use ichor_core::operations::{
+    has_had_effect, has_installed, may_act_on, only_reboot, outstanding_calls,
+    without_removal_condition, worked_on,
+};
+use ichor_core::{OperationExt as _, Parsed};
+use ichor_crds::{MachineOperationPhase, MachineOperationStatus, TalosOperation};
 use std::sync::Arc;
 use tokio::time::{sleep, timeout};
 
@@ -64,4 +69,52 @@ async fn has_call_ended(
     let (presence, _) = runner.presence(&managed, &machine).await;
     let etcd = runner.etcd_without(&managed, &machine).await;
     has_had_effect(operation, entry, &presence, &etcd.unwrap_or_default())
+}
+
+/// Cleans up after a deleted operation. Removes the condition `Removal` from its machines, and
+/// uncordons each Node whose machine is not being stopped or used by another operation.
+pub async fn clean_up(context: &Context, operation: &TalosOperation) {
+    for name in worked_on(operation).unwrap_or_default() {
+        // This cleanup is never retried. If the API server fails, use the cached machine, because
+        // acting on an older version is better than leaving the Node cordoned.
+        let found = match context.machines_live.get_opt(&name).await {
+            Ok(live) => live,
+            Err(_) => context
+                .machines
+                .get(&name)
+                .map(|cached| Parsed::clone(&*cached)),
+        };
+        let Some(machine) = found.and_then(Parsed::into_complete) else {
+            continue;
+        };
+        let entry = operation
+            .entries()
+            .iter()
+            .find(|entry| entry.name == name && entry.phase == MachineOperationPhase::InProgress);
+        // A machine keeps running if no call to it is recorded, or if the operation is not stopping
+        // or removing any machine (`Transition::cluster`).
+        let keeps_running =
+            entry.is_some_and(|entry| entry.recorded_at.is_none() || operation.cluster().is_none());
+        if keeps_running
+            && !context
+                .store
+                .all()
+                .iter()
+                .any(|other| may_act_on(other, &name))
+        {
+            let runner = context.runner(operation);
+            if let Some(entry) = entry {
+                runner.end_evacuation(&machine, entry).await;
+            }
+            let change = Box::pin(runner.uncordon(&machine)).await;
+            tracing::debug!(
+                machine = name,
+                ?change,
+                "took back the cordon of a deleted operation"
+            );
+        }
+        if let Some(changed) = without_removal_condition(&machine, operation) {
+            write_machine(context, &machine, changed).await;
+        }
+    }
 }

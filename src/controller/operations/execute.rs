@@ -1,38 +1,13 @@
 //! Writes the status of an operation, and the condition `Removal` of its machine.
 
 use super::context::Context;
-use crate::kit::{Next, status};
+use crate::kit::status;
 use crate::runtime::clock;
-use ichor_core::operations::{OperationFacts, Report, answered, with_removal_condition};
-use ichor_core::talos::calls::Answer;
-use ichor_crds::{RETRY, TalosMachine, TalosMachineStatus, TalosOperation, TalosOperationStatus};
+use ichor_core::operations::{OperationFacts, with_removal_condition};
+use ichor_crds::{RETRY, TalosMachine, TalosMachineStatus, TalosOperation};
 use kube::ResourceExt;
 use kube::api::{Patch, PatchParams};
 use serde_json::json;
-
-/// Writes the status of a report. Returns when the operation is reconciled again.
-pub async fn report(
-    context: &Context,
-    snapshot: &mut OperationFacts,
-    report: Report,
-) -> Result<Next, kube::Error> {
-    if let Some(status) = report.status {
-        write(context, snapshot, status).await?;
-    }
-    Ok(report.next)
-}
-
-/// Writes a status, and an Event if the operation has made progress.
-pub async fn write(
-    context: &Context,
-    snapshot: &mut OperationFacts,
-    status: TalosOperationStatus,
-) -> Result<(), kube::Error> {
-    let old = &snapshot.operation;
-    let new = status::put(&context.operations, old, status).await?;
-    publish(context, snapshot, new).await;
-    Ok(())
-}
 
 /// Removes the request for a retry. The operation must not have changed, so that no other edit is lost, and no later request (record 0095).
 pub async fn remove_retry(
@@ -50,41 +25,8 @@ pub async fn remove_retry(
     Ok(())
 }
 
-/// Writes a status with records, then sends their orders at most once [at-most-once]. Everything that the next process needs is in the status
-/// then: this one may stop with its machine.
-pub async fn request<O, F: Future<Output = Vec<(String, Answer)>>>(
-    context: &Context,
-    snapshot: &mut OperationFacts,
-    record: TalosOperationStatus,
-    prove: impl FnOnce(&TalosOperation) -> Option<O>,
-    send: impl FnOnce(O) -> F,
-) -> anyhow::Result<Report> {
-    let answered = |latest: &_, recorded: &_, answers: &Vec<_>| {
-        answered(latest, recorded, answers, clock::now())
-    };
-    let called = status::at_most_once(
-        &context.operations,
-        &snapshot.operation,
-        record,
-        prove,
-        send,
-        answered,
-    )
-    .await?;
-    publish(
-        context,
-        snapshot,
-        called.answered.unwrap_or(called.recorded),
-    )
-    .await;
-    Ok(Report {
-        status: None,
-        next: Next::After(context.settings.watch),
-    })
-}
-
 /// Stores the new version of an operation, and reports what has changed.
-async fn publish(context: &Context, snapshot: &mut OperationFacts, new: TalosOperation) {
+pub async fn publish(context: &Context, snapshot: &mut OperationFacts, new: TalosOperation) {
     let old = std::mem::replace(&mut snapshot.operation, new);
     let new = &snapshot.operation;
     let failure = |operation: &TalosOperation| {

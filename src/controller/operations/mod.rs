@@ -1,20 +1,19 @@
 //! Reconciles TalosOperations: what a person asked for that stops or removes machines (records 0067 and 0095).
 //!
 //! The reconciler is woken by a change of the spec of a TalosOperation, by a request for a retry, and by a change of the cluster that an operation
-//! may wait for. It reads the objects ([`look`]) and decides whether the operation may continue. Then it makes one step: [`run`] for the kinds
-//! that have a planner, and [`shutdown`] for the shutdown of a cluster. Each of them reads the machines, decides once (`ichor_core::operations`), and carries out
-//! the plan.
+//! may wait for. It reads the objects ([`look`]). `ichor_core::operation_reconciler` has the order of the further steps, which [`executor`]
+//! serves. The shutdown of a cluster has its own state machine ([`shutdown`]).
 
 mod args;
 mod backup;
 mod context;
 mod deleted;
 mod execute;
+mod executor;
 mod look;
 mod metrics;
 mod preflight;
 mod repeats;
-mod run;
 mod shutdown;
 mod storage;
 
@@ -26,10 +25,9 @@ use crate::kit::status::Reported;
 use crate::kit::{History, Kind, Manager, Next, Reconciler, spec_changed};
 use crate::runtime::clock;
 use context::{Context, purpose};
-use ichor_core::Notice;
 use ichor_core::operations::shutdown::{Deadline, TICK};
-use ichor_core::operations::{self, Entry, OperationFacts, entry, has_ended, reboot_policy};
-use ichor_core::operations::{Request, late_return};
+use ichor_core::operations::{self, OperationFacts, has_ended, late_return, reboot_policy};
+use ichor_core::{Notice, operation_reconciler};
 use ichor_crds::{
     COPIED, RETRY, TalosCluster, TalosEtcdBackup, TalosMachine, TalosOperation,
     TalosOperationStatus,
@@ -153,7 +151,7 @@ impl Reconciler for Operations {
         let context = &self.0;
         context.forget(operation).await;
         deleted::release_lock(context, operation).await;
-        run::clean_up_deleted(context, operation).await;
+        deleted::clean_up(context, operation).await;
         if let Some(notice) = operations::deletion(operation) {
             let regarding = operation.object_ref(&());
             context.events.publish(&regarding, &notice).await;
@@ -191,20 +189,7 @@ async fn steps(context: &Context, snapshot: &mut OperationFacts) -> anyhow::Resu
     if snapshot.operation.status.is_none() {
         context.repeats.record(&[&snapshot.operation]).await?;
     }
-    loop {
-        match entry(snapshot) {
-            Entry::Continue => break,
-            Entry::Stop(report) => return Ok(execute::report(context, snapshot, report).await?),
-            Entry::Retry(status) => execute::write(context, snapshot, status).await?,
-            Entry::RemoveRetry => execute::remove_retry(context, snapshot).await?,
-        }
-    }
-    let report = if Request::of(&snapshot.operation.spec).is_shutdown() {
-        Box::pin(shutdown::step(context, snapshot)).await?
-    } else {
-        Box::pin(run::step(context, snapshot)).await?
-    };
-    let next = execute::report(context, snapshot, report).await?;
+    let next = operation_reconciler::reconcile(context, snapshot).await?;
     tracing::debug!(?next, "reconciled");
     Ok(next)
 }

@@ -2,11 +2,11 @@
 
 use crate::access::Fresh;
 use crate::controller::operations::context::Context;
-use crate::controller::operations::execute::request;
 use crate::runtime::clock;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use ichor_core::Next;
+use ichor_core::operation_reconciler::record_and_send;
 use ichor_core::operations::shutdown::{Burst, Deadline, Plan, TICK, withheld};
 use ichor_core::operations::{OperationFacts, Report};
 use ichor_core::talos::calls::Answer;
@@ -33,7 +33,8 @@ pub async fn carry_out(
             let power = |order| in_time(deadline, context.services.machines.send(order, None));
             let withheld = |answers: &[_]| withheld(answers).filter(|_| deadline.is_none());
             let send = |burst: Burst<_>| send(burst.first, burst.last, power, withheld);
-            let mut report = Box::pin(request(context, snapshot, record, prove, send)).await?;
+            let mut report =
+                Box::pin(record_and_send(context, snapshot, record, prove, send)).await?;
             if deadline.is_some() {
                 report.next = Next::After(TICK);
             }

@@ -1,9 +1,7 @@
 //! What the machines of the simulation respond to their reconciler.
 
 use super::api_server::OpenRecord;
-use super::patches::{Patches, Value};
 use super::scenario::Fault;
-use super::spread::Way;
 use super::world::World;
 use crate::config::configuration::Rendered;
 use crate::last_change::staged_hash;
@@ -96,11 +94,7 @@ impl World {
         machine.set_status(Some(status));
         machine.is_installed = true;
         machine.saved = wanted;
-        let parts = wanted.parts_since(Patches::default());
-        machine
-            .excused
-            .extend(parts.filter(|part| part.1 == Value::Unusable));
-        self.boot(index, Way::Install);
+        self.boot(index);
     }
 
     pub fn confirm(&mut self, index: usize, boot: u32, hash: &str) -> Answer {
@@ -130,11 +124,9 @@ impl World {
             machine.has_passed_dry_run || wanted == machine.runs,
             "a change is sent without its dry run",
         );
-        self.check_spread(
-            index,
-            wanted,
-            if plan.staged { Way::Stage } else { Way::Apply },
-        );
+        let verb = if plan.staged { "stage" } else { "apply" };
+        self.note(&format!("{verb} {index}: {wanted:?}"));
+        self.expose(index, wanted);
         if !plan.staged {
             self.check_order(index);
             self.check_change_beside_operation(index, wanted);
@@ -158,7 +150,7 @@ impl World {
             machine.saved = wanted;
         }
         if !plan.staged {
-            self.activate(index, wanted, Way::Apply);
+            self.activate(index, wanted);
             self.machines[index].rollback = rollback;
         }
         if self.fault(Fault::NoResponse(index), 60) {

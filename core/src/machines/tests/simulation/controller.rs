@@ -1,7 +1,7 @@
 //! Connects the reconciler of machines to the world of the simulation. Before each request, other reconciles may run.
 
 use super::scenario::Fault;
-use super::spread::Way;
+use super::schedule::let_others_run;
 use super::world::FROM_GIT;
 use super::world::World;
 use crate::config::configuration::Rendered;
@@ -29,7 +29,6 @@ use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard};
-use std::task::Poll;
 use std::time::{Duration, Instant};
 
 pub const LIMITS: Settings = Settings {
@@ -51,15 +50,7 @@ impl<'a, 'w> Controller<'a, 'w> {
 
     /// Returns the world after the schedule could run something else. A killed process never gets past this.
     async fn request(&self, name: &'static str) -> MutexGuard<'a, &'w mut World> {
-        let mut has_waited = false;
-        std::future::poll_fn(|_| {
-            if std::mem::replace(&mut has_waited, true) {
-                Poll::Ready(())
-            } else {
-                Poll::Pending
-            }
-        })
-        .await;
+        let_others_run().await;
         let mut world = self.world();
         world.serving = name;
         world.trace_call(name, self.index);
@@ -141,10 +132,11 @@ impl Process for Controller<'_, '_> {
         if world.injected.contains(&Fault::OldOperations(self.index)) {
             return Vec::new();
         }
-        let all = world
-            .visible_operations(self.index)
-            .iter()
-            .chain(&world.power_offs);
+        let stored = match &world.stale_operations {
+            Some(stale) if world.looks_beside => stale,
+            Some(_) | None => world.visible_operations(self.index),
+        };
+        let all = stored.iter().chain(&world.power_offs);
         all.map(|operation| Arc::new(operation.clone().into()))
             .collect()
     }
@@ -406,7 +398,8 @@ impl Writer for Controller<'_, '_> {
         {
             let mut world = self.world();
             let wanted = world.wanted(self.index);
-            world.check_spread(self.index, wanted, Way::Install);
+            world.note(&format!("install {}: {wanted:?}", self.index));
+            world.expose(self.index, wanted);
         }
         self.request("configure").await.install(self.index, &plan);
         Ok(Next::After(LIMITS.watch))

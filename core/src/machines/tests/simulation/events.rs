@@ -2,7 +2,6 @@
 
 use super::patches::{Patches, Setting, Value};
 use super::scenario::Fault;
-use super::spread::Way;
 use super::world::{WORKER, World};
 use ichor_crds::{Acceptance, RebootPolicy, RiskyChange};
 use std::mem::replace;
@@ -22,6 +21,16 @@ pub enum Event {
     Remove,
     /// A person presses the button of a machine.
     Reboot(usize),
+    /// All machines that are on lose their power, and boot what is on their disks.
+    PowerCut,
+    /// A person asks Ichor to reboot a machine.
+    RebootByIchor(usize),
+    /// A person asks for a rolling reboot, perhaps only of the machines that require one.
+    RollingReboot(bool),
+    /// A person deletes the unfinished operations.
+    Cancel,
+    /// A person pauses or unpauses them.
+    PauseOperations(bool),
     Accept,
     AddMachine,
     Upgrade,
@@ -43,7 +52,7 @@ impl World {
         } else {
             value
         };
-        match self.script.below(42) {
+        match self.script.below(54) {
             0..3 => Event::Edit(Setting::Sysctl, live),
             3..7 => Event::Edit(Setting::Env, value),
             7 => Event::Edit(Setting::Name, or_absent(Value::Sickens)),
@@ -66,6 +75,11 @@ impl World {
             34..37 => Event::BlockDrain(index),
             37..40 if value == Value::Kills => Event::Edit(Setting::Kubelet, Value::Unusable),
             37..40 => Event::Edit(Setting::Kubelet, value),
+            40..43 => Event::PowerCut,
+            43..46 => Event::RebootByIchor(index),
+            46..48 => Event::RollingReboot(value.is_bad()),
+            48..50 => Event::Cancel,
+            50..52 => Event::PauseOperations(value != Value::Absent),
             _ => Event::Restart,
         }
     }
@@ -92,7 +106,7 @@ impl World {
                 self.report_edits();
             }
         }
-        self.end_failures();
+        self.end_exposures();
         has_effect
     }
 
@@ -135,9 +149,17 @@ impl World {
             }
             Event::Reboot(index) => {
                 self.machines[index].is_disturbed = true;
-                self.boot(index, Way::BootByPerson);
+                self.boot(index);
                 self.machines[index].exists && self.machines[index].is_installed
             }
+            Event::PowerCut => {
+                self.cut_power();
+                true
+            }
+            Event::RebootByIchor(index) => self.start_reboot(index),
+            Event::RollingReboot(only_required) => self.start_rolling_reboot(only_required),
+            Event::Cancel => self.cancel(|_| true),
+            Event::PauseOperations(is_paused) => self.pause_operations(is_paused),
             Event::Accept => self.accept(|_| true),
             Event::AddMachine => {
                 self.add_machine(WORKER);
@@ -165,12 +187,22 @@ impl World {
             .iter()
             .any(|entry| entry.setting == Acceptance::TRY_AGAIN)
         {
-            self.excuse_reported_failures();
+            self.allow_next_exposure();
         }
         self.edits += entries.len();
         self.cluster.spec.accept.extend_from_slice(&entries);
         self.report_edits();
         !entries.is_empty()
+    }
+
+    fn cut_power(&mut self) {
+        for index in self.existing().collect::<Vec<_>>() {
+            if self.machines[index].is_installed && !self.machines[index].is_off {
+                self.machines[index].is_disturbed = true;
+                self.boot(index);
+            }
+        }
+        self.restart();
     }
 
     pub fn repair(&mut self, index: usize) {

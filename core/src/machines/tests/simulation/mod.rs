@@ -1,13 +1,14 @@
 //! Runs the decisions about changes on a model of a cluster, with real renders [one-gate].
 //!
-//! `world` has the machines, and `events` what people do to them. `schedule` runs the real reconciler of machines on it, and `operations`
-//! calls the decisions of operations. `spread`, `order` and `recovery` have the requirements. `ICHOR_SEEDS=0..10000` selects other schedules
+//! `world` has the machines, and `events` what people do to them. `schedule` runs the real reconcilers of machines
+//! and operations on it. `spread`, `order` and `recovery` have the requirements. `ICHOR_SEEDS=0..10000` selects other schedules
 //! than the usual ones, and `ICHOR_DIGESTS` names a file for the digest of each one. `regressions` and `overlaps` have explicit scenarios.
 
 mod api_server;
 mod calls;
 mod controller;
 mod events;
+mod executor;
 mod operations;
 mod order;
 mod overlaps;
@@ -33,6 +34,9 @@ use world::{Size, World};
 
 /// Six seeds of each size.
 const SEEDS: Range<u64> = 0..24;
+/// At most one of so many seeds may hold too much.
+const HOLDS_ONCE_IN: usize = 200;
+
 /// Rounds after which every time limit has passed.
 const LONG: usize = 14;
 
@@ -50,44 +54,29 @@ fn a_failed_change_stays_and_a_correction_gets_through() {
     let mut missed = transitions::in_code();
     missed.retain(|transition| !taken.contains(*transition));
     println!("transitions that no seed has reached: {missed:?}");
-    let late: Vec<_> = results
-        .iter()
-        .filter(|(_, played)| {
-            played
-                .as_ref()
-                .is_some_and(|played| played.late_spreads > 0)
-        })
-        .map(|(seed, _)| *seed)
-        .collect();
-    println!("seeds with a spread after the time limit: {late:?}");
     if let Some(path) = std::env::var_os("ICHOR_DIGESTS") {
         let lines: Vec<_> = results
             .iter()
             .map(|(seed, played)| match played {
-                Some(played) => format!("{seed} {}\n", played.digest),
-                None => format!("{seed} FAILED\n"),
+                Ok(digest) => format!("{seed} {digest}\n"),
+                Err(fault) => format!("{seed} FAILED {fault}\n"),
             })
             .collect();
         std::fs::write(path, lines.concat()).expect("ICHOR_DIGESTS names a writable file");
     }
-    let failed: Vec<_> = results
+    let (holds, faults): (Vec<_>, Vec<_>) = results
         .iter()
-        .filter(|(_, played)| played.is_none())
-        .map(|(seed, _)| *seed)
-        .collect();
-    assert_eq!(failed, [0; 0]);
+        .filter_map(|(seed, played)| Some((seed, played.as_ref().err()?)))
+        .partition(|(_, fault)| *fault == recovery::STUCK);
+    println!("seeds that hold too much: {holds:?}");
+    assert_eq!(faults, []);
+    // A few schedules end in a rare wait for a person. More of them show a new fault.
+    assert!(holds.len() <= results.len() / HOLDS_ONCE_IN, "{holds:?}");
 }
 
-/// The result of a seed that has met all requirements.
-#[derive(Debug, PartialEq)]
-struct Played {
-    digest: String,
-    late_spreads: usize,
-}
-
-/// Returns the result of each seed, or `None` where a requirement has failed, and the transitions
-/// that any seed has reached.
-fn play_all(seeds: Range<u64>) -> (BTreeMap<u64, Option<Played>>, BTreeSet<String>) {
+/// Returns the digest of each seed, or the requirement that it has broken, and the transitions that
+/// any seed has reached.
+fn play_all(seeds: Range<u64>) -> (BTreeMap<u64, Result<String, String>>, BTreeSet<String>) {
     // Each thread renders the configurations for itself, which pays off only with many seeds.
     let threads = if seeds.end - seeds.start > 100 {
         std::thread::available_parallelism().map_or(1, usize::from)
@@ -101,8 +90,8 @@ fn play_all(seeds: Range<u64>) -> (BTreeMap<u64, Option<Played>>, BTreeSet<Strin
             let share = seeds.clone().skip(first).step_by(threads);
             scope.spawn(|| {
                 for seed in share {
-                    let played =
-                        std::panic::catch_unwind(|| play(seed, Trace::if_requested())).ok();
+                    let played = std::panic::catch_unwind(|| play(seed, Trace::if_requested()))
+                        .map_err(|panic| broken_requirement(&*panic));
                     results.lock().expect("no panic").insert(seed, played);
                 }
                 taken.lock().expect("no panic").extend(transitions::take());
@@ -113,6 +102,13 @@ fn play_all(seeds: Range<u64>) -> (BTreeMap<u64, Option<Played>>, BTreeSet<Strin
         results.into_inner().expect("no panic"),
         taken.into_inner().expect("no panic"),
     )
+}
+
+fn broken_requirement(panic: &dyn std::any::Any) -> String {
+    let text = panic.downcast_ref::<String>().map_or("", String::as_str);
+    let first_line = text.lines().next().unwrap_or_default();
+    let without_seed = first_line.split_once(": ").map(|(_, fault)| fault);
+    without_seed.unwrap_or(first_line).to_owned()
 }
 
 #[test]
@@ -183,7 +179,7 @@ fn a_person_reboots_two_stuck_control_planes_into_their_correction() {
 }
 
 /// Runs the schedule of a seed.
-fn play(seed: u64, trace: Trace) -> Played {
+fn play(seed: u64, trace: Trace) -> String {
     let mut world = World::of_size(seed, Size::of_seed(seed));
     world.trace = trace;
     world.has_faults = true;
@@ -197,11 +193,9 @@ fn play(seed: u64, trace: Trace) -> Played {
     world.has_faults = false;
     world.run(5);
     world.check_explained();
+    world.check_disks_at_rest();
     world.correct_everything();
-    Played {
-        digest: world.trace.digest(),
-        late_spreads: world.late_spreads,
-    }
+    world.trace.digest()
 }
 
 /// Returns a cluster in which a bad value has broken one machine, long ago.

@@ -1,8 +1,7 @@
-//! Runs the reboot policy and an upgrade in the simulation.
+//! The operations of the simulation, and what the machines respond to their steps.
 
 use super::controller;
 use super::schedule::Work;
-use super::spread::Way;
 use super::world::{Machine, World};
 use crate::Parsed;
 use crate::cluster::drain::Drain;
@@ -10,14 +9,13 @@ use crate::cluster::etcd::Etcd;
 use crate::machines::Actor;
 use crate::machines::change::gate::concerns_others;
 use crate::machines::testing::OpenTest;
-use crate::operations::conclude::RequestPlan;
-use crate::operations::preflight::{self, Hold, Readings, needs_preflight};
+use crate::operations::preflight::{self, Hold, Readings};
 use crate::operations::reboot_policy::{self, is_policy_reboot};
 use crate::operations::steps::tests::{Fake, decided, succeeded};
 use crate::operations::steps::{Action, Drained, Halt, Presence, Progress, Task, Wait};
 use crate::operations::{
-    self, Entry, OperationFacts, Plan, Procedure, Report, Settings, Turn, acting, beside, boots,
-    is_over, machines_to_read, replans,
+    self, OperationFacts, Procedure, Report, Settings, acting, boots, is_over, machines_to_read,
+    replans,
 };
 use crate::talos::calls::{Answer, Cause, EtcdAnswer, Order, Stage};
 use crate::talos::controllers::NextBoot;
@@ -29,7 +27,7 @@ use kube::ResourceExt as _;
 use serde_json::json;
 use std::time::Duration;
 
-const LIMITS: Settings = Settings {
+pub const LIMITS: Settings = Settings {
     overdue: Duration::from_mins(3),
     ..operations::tests::SETTINGS
 };
@@ -37,17 +35,78 @@ const DRAIN_LIMIT: Duration = Duration::from_mins(2);
 /// The versions of Talos before and after the upgrade. The first one installs and reboots in one call.
 const VERSIONS: [&str; 2] = ["v1.12.9", "v1.13.9"];
 
+/// The index of a machine, and the boot with which its connection ends.
+pub type Connection = (usize, u32);
+
 impl World {
     /// Starts the upgrade, unless the cluster has had one. Returns whether it was started.
     pub fn start_upgrade(&mut self) -> bool {
-        let is_first = self.operations.iter().all(is_policy_reboot);
-        if is_first {
-            let block = json!({"version": VERSIONS[1], "image": "installer"});
-            let spec = json!({"clusterRef": {"name": "prod"}, "kind": "talosUpgrade", "talosUpgrade": block});
-            let spec = serde_json::from_value(spec).expect("a spec");
-            self.operations.push(TalosOperation::new("upgrade", spec));
+        let block = json!({"version": VERSIONS[1], "image": "installer"});
+        let is_first = self
+            .operations
+            .iter()
+            .all(|operation| operation.spec.talos_upgrade.is_none());
+        is_first && self.start(json!({"kind": "talosUpgrade", "talosUpgrade": block}))
+    }
+
+    pub fn start_reboot(&mut self, index: usize) -> bool {
+        let machine = &self.machines[index];
+        let name = machine.object.name_any();
+        let spec = json!({"kind": "reboot", "node": {"name": name, "machine": name}});
+        machine.exists && machine.is_installed && self.start(spec)
+    }
+
+    pub fn start_rolling_reboot(&mut self, only_required: bool) -> bool {
+        let block = json!({"onlyRequired": only_required, "maxUnavailable": 2});
+        self.start(json!({"kind": "reboot", "rollingReboot": block}))
+    }
+
+    /// Creates an operation, unless admission would refuse it beside another request of a person.
+    fn start(&mut self, mut spec: serde_json::Value) -> bool {
+        spec["clusterRef"] = json!({"name": "prod"});
+        let spec = serde_json::from_value(spec).expect("a spec");
+        let mut requested = self
+            .operations
+            .iter()
+            .filter(|other| !is_policy_reboot(other));
+        if requested.any(|other| operations::waits_for(&spec, other)) {
+            return false;
         }
-        is_first
+        self.add_operation(TalosOperation::new(
+            &format!("request-{}", self.revision),
+            spec,
+        ));
+        true
+    }
+
+    pub fn add_operation(&mut self, mut operation: TalosOperation) {
+        self.revision += 1;
+        operation.metadata.uid = Some(self.revision.to_string());
+        operation.metadata.resource_version = Some(self.revision.to_string());
+        self.operations.push(operation);
+    }
+
+    /// Deletes the selected operations that are not finished. Returns whether there were any.
+    pub fn cancel(&mut self, selects: impl Fn(&TalosOperation) -> bool) -> bool {
+        let before = self.operations.len();
+        self.operations
+            .retain(|operation| is_over(operation) || !selects(operation));
+        self.lock
+            .take_if(|holder| self.operations.iter().all(|it| it.name_any() != *holder));
+        self.operations.len() < before
+    }
+
+    pub fn pause_operations(&mut self, is_paused: bool) -> bool {
+        let mut has_effect = false;
+        for operation in &mut self.operations {
+            if !is_over(operation) && (operation.spec.paused == Some(true)) != is_paused {
+                self.revision += 1;
+                operation.spec.paused = Some(is_paused);
+                operation.metadata.resource_version = Some(self.revision.to_string());
+                has_effect = true;
+            }
+        }
+        has_effect
     }
 
     /// Lets an operation switch a machine off. It wakes the reconciler of the machine at its start and at its end.
@@ -105,22 +164,17 @@ impl World {
         })
     }
 
-    /// Reconciles the cluster, and each operation unless another one has the lock.
-    pub fn operate(&mut self) {
+    /// Lets the reboot policy decide, as the reconciler of the cluster does.
+    pub fn reconcile_cluster(&mut self) {
         let stored = self.stored(|_| true);
         let machines: Vec<_> = stored.iter().map(|machine| machine.object()).collect();
         let decision =
             reboot_policy::decide(&self.cluster, &machines, &Vec::from_iter(&self.operations));
         self.cluster.status.get_or_insert_default().automatic_reboot = decision.record;
-        self.operations.extend(decision.start);
-        self.trace("cluster", self.cluster.status.clone());
-        for at in 0..self.operations.len() {
-            let holder = self.operations.iter().position(is_working);
-            if !is_over(&self.operations[at]) && holder.is_none_or(|holder| holder == at) {
-                self.advance(at);
-                self.trace("operation", self.operations[at].clone());
-            }
+        if let Some(operation) = decision.start {
+            self.add_operation(operation);
         }
+        self.trace("cluster", self.cluster.status.clone());
     }
 
     /// Returns the machines that the controller reads for an operation.
@@ -147,55 +201,21 @@ impl World {
             .collect()
     }
 
-    fn advance(&mut self, at: usize) {
-        let facts = OperationFacts {
+    /// Reads an operation with its objects; `None` if it is deleted or finished.
+    pub fn operation_facts(&self, name: &str) -> Option<OperationFacts> {
+        let mut open = self.operations.iter().filter(|it| !is_over(it));
+        let operation = open.find(|operation| operation.name_any() == name)?;
+        Some(OperationFacts {
             now: self.now(),
-            operation: self.operations[at].clone(),
+            operation: operation.clone(),
             cluster: Some(self.cluster.clone()),
-            machines: self.machines_of(&self.operations[at]),
+            machines: self.machines_of(operation),
             own_node: None,
             is_own_cluster: self.is_inside,
             known: Duration::MAX,
             leads_since: operations::tests::at(0),
             superseded_by: None,
-        };
-        let turn = match operations::entry(&facts) {
-            Entry::Continue => operations::next(&facts, &LIMITS),
-            Entry::Stop(report) => Turn::Report(Box::new(report)),
-            Entry::Retry(_) | Entry::RemoveRetry => panic!("nobody resumes an operation"),
-        };
-        let plan = match turn {
-            Turn::Report(report) => Plan::Report(report),
-            Turn::Start(tasks) | Turn::Continue(tasks) => {
-                if let Some(report) = self.preflight(&facts, &tasks) {
-                    Plan::Report(Box::new(report))
-                } else if self.looks_beside
-                    && let Some(task) = beside::pending_control_plane_task(&facts.operation, &tasks)
-                    && let Some(wait) = beside::awaited_change(task, self.objects())
-                {
-                    Plan::Report(Box::new(operations::halted(
-                        &facts,
-                        Halt::Wait(wait),
-                        &LIMITS,
-                    )))
-                } else {
-                    let progress = tasks
-                        .iter()
-                        .map(|task| match self.wait_before_reboot(&facts, task) {
-                            Some(wait) => task.halted(Halt::Wait(wait)),
-                            None => self.step(task),
-                        })
-                        .collect();
-                    operations::conclude(&facts, progress, &LIMITS)
-                }
-            }
-        };
-        match plan {
-            Plan::Report(report) => {
-                self.operations[at].status = report.status.or(facts.operation.status);
-            }
-            Plan::Request(plan) => self.call(at, *plan),
-        }
+        })
     }
 
     fn open_tests(&self, machines: &[TalosMachine]) -> Vec<OpenTest> {
@@ -209,7 +229,7 @@ impl World {
         )
     }
 
-    fn wait_before_reboot(&self, facts: &OperationFacts, task: &Task) -> Option<Wait> {
+    pub fn wait_before_reboot(&self, facts: &OperationFacts, task: &Task) -> Option<Wait> {
         if !preflight::is_about_to_boot_change(task) {
             return None;
         }
@@ -221,12 +241,7 @@ impl World {
         preflight::wait_before_reboot(facts, task, &machines, &self.open_tests(&machines))
     }
 
-    fn preflight(&self, snapshot: &OperationFacts, tasks: &[Task]) -> Option<Report> {
-        let tasks: Vec<_> = tasks
-            .iter()
-            .filter(|task| needs_preflight(task))
-            .cloned()
-            .collect();
+    pub fn preflight(&self, snapshot: &OperationFacts, tasks: &[Task]) -> Option<Report> {
         let mut machines = snapshot.machines.clone();
         machines.extend(self.copies_of_stored(|other| {
             let is_read = |own: &TalosMachine| own.metadata.name == other.metadata.name;
@@ -236,7 +251,7 @@ impl World {
             operation: &snapshot.operation,
             cluster: &self.cluster,
             machines: &machines,
-            plan: &Procedure::of_tasks(&self.cluster, &tasks),
+            plan: &Procedure::of_tasks(&self.cluster, tasks),
             now: snapshot.now,
         };
         let boots = self
@@ -254,7 +269,7 @@ impl World {
         preflight::hold(snapshot, &findings, &LIMITS)
     }
 
-    fn step(&self, task: &Task) -> Progress<usize> {
+    pub fn step(&self, task: &Task) -> Progress<Connection> {
         let mut machines = self.machines.iter();
         let index = machines.position(|machine| machine.object.name_any() == task.entry.name);
         let index = index.expect("a machine");
@@ -281,7 +296,7 @@ impl World {
                 .is_sick()
                 .then(|| "the Node is not ready".to_owned()),
             silent_for: task.waited,
-            ..Fake::on_boot(&machine.boot.to_string(), index)
+            ..Fake::on_boot(&machine.boot.to_string(), (index, machine.boot))
         };
         fake.report.is_control_plane = self.is_control_plane(index);
         VERSIONS[usize::from(machine.is_upgraded)].clone_into(&mut fake.report.version);
@@ -317,26 +332,21 @@ impl World {
         }
     }
 
-    fn call(&mut self, at: usize, plan: RequestPlan<usize>) {
-        self.operations[at].status = Some(plan.status().clone());
-        let recorded = self.operations[at].clone();
-        self.trace("operation", &recorded);
-        let mut answers = Vec::new();
-        for (name, order) in plan.recorded(&recorded).expect("the record") {
-            let (index, way) = match order.into_order() {
-                Order::Power(index, _) => (index, Way::BootByPolicy),
-                Order::Install { fresh, .. } => (fresh, Way::BootByUpgrade),
-                other => panic!("{other:?}"),
-            };
-            self.trace_call(&format!("{way:?}"), index);
-            self.check_spread(index, self.machines[index].saved, way);
-            self.check_reboot_beside_change(index);
-            self.machines[index].is_upgraded |= way == Way::BootByUpgrade;
-            self.boot(index, way);
-            answers.push((name, Answer::Accepted));
+    pub fn call(&mut self, order: Order<Connection>) -> Answer {
+        let ((index, boot), is_upgrade) = match order {
+            Order::Power(connection, _) => (connection, false),
+            Order::Install { fresh, .. } => (fresh, true),
+            other => panic!("{other:?}"),
+        };
+        if self.machines[index].boot != boot || self.machines[index].is_silent() {
+            return Answer::not_sent("the connection is closed");
         }
-        self.operations[at].status =
-            operations::answered(&recorded, &recorded, &answers, self.now());
+        self.trace_call(if is_upgrade { "upgrade" } else { "reboot" }, index);
+        self.note(&format!("reboot {index}: {:?}", self.machines[index].saved));
+        self.check_reboot_beside_change(index);
+        self.machines[index].is_upgraded |= is_upgrade;
+        self.boot(index);
+        Answer::Accepted
     }
 }
 

@@ -3,13 +3,16 @@
 use super::events::Event;
 use super::operations::is_working;
 use super::patches::{Patches, Setting, Value};
-use super::spread::NOTICED;
 use super::world::{Machine, World};
+use crate::OperationExt as _;
 use crate::last_change::{self, ChangeState, has_failed_try};
 use crate::machines::tests::ready;
 use crate::operations::reboot_policy::is_policy_reboot;
 use crate::talos::membership::{has_joined, is_running};
 use ichor_crds::Acceptance;
+
+/// The message of the only requirement that is not about safety.
+pub const STUCK: &str = "a correction does not get through";
 
 /// Rounds after which each revert and correction must have arrived.
 const ARRIVED: usize = 120;
@@ -61,7 +64,7 @@ impl World {
         }
         self.converge();
         if self.blocked_drain.is_some() {
-            self.run(2 * NOTICED);
+            self.run(10);
             // The Pod may need the revert of a change that is proven by now.
             for setting in [Setting::Sysctl, Setting::Label] {
                 self.attempt(Event::Edit(setting, Value::Absent));
@@ -76,6 +79,7 @@ impl World {
     /// A blocked drain may hold only reboots.
     pub fn converge(&mut self) {
         self.attempt(Event::Pause(false));
+        self.attempt(Event::PauseOperations(false));
         self.attempt(Event::Rolling(true));
         for round in 1..ARRIVED {
             if self.is_ichor_down() && self.machines[0].rollback.is_none() {
@@ -116,7 +120,7 @@ impl World {
                 return;
             }
         }
-        self.require(false, "a correction does not get through");
+        self.require(false, STUCK);
     }
 
     /// Whether a machine has staged a setting that needs a reboot, while a blocked drain may hold all reboots.
@@ -208,8 +212,11 @@ impl World {
             }
         }
         // An upgrade that has begun with one control plane keeps the lock while another one is dead.
-        self.operations.retain(|operation| {
-            dead_control_planes == 0 || is_policy_reboot(operation) || !is_working(operation)
+        // And nobody resumes an operation that has failed.
+        self.cancel(|operation| {
+            let is_stuck = (dead_control_planes > 0 && is_working(operation))
+                || operation.failure_reason().is_some();
+            is_stuck && !is_policy_reboot(operation)
         });
     }
 }

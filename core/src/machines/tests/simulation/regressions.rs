@@ -7,14 +7,13 @@ use super::events::Event::{
 };
 use super::patches::Setting::{Env, Label, Link, Name, Sysctl};
 use super::patches::Value::{Absent, Good, Kills, Sickens, Stalls, Unusable};
+use super::recovery::STUCK;
 use super::scenario::Fault::{
     EditInSecret, Fails, KilledBeforeCall, MoreEdits, NoResponse, OldSources, Stale,
 };
 use super::scenario::Step::{Do, First, Inject, OnlyWorkers, Run};
 use super::scenario::{play, play_unless_inherited};
 use super::schedule::Work::{Machine, Operations};
-
-const STUCK: &str = "a correction does not get through";
 
 #[test]
 fn the_fault_of_a_try_that_locked_ichor_out_does_not_hide_that_of_the_next() {

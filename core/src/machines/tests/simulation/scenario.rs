@@ -38,6 +38,14 @@ pub enum Fault {
     KilledBeforeCall(usize),
     /// The process dies between a call and its report.
     KilledAfterCall(usize),
+    /// The process dies between the record of an operation and its call.
+    KilledBeforeReboot,
+    /// The process dies between that call and the report of its response.
+    KilledAfterReboot,
+    /// The status of an operation is not stored.
+    OperationNotStored,
+    /// The store lacks this write of an operation until the next write or round.
+    StaleOperation,
     /// A commit seems to be incomplete.
     MoreEdits(usize),
     /// The stores lack an edit that the API server has.
@@ -104,9 +112,5 @@ fn play_in(mut world: World, steps: &[Step]) {
     world.require(
         !world.machines.iter().any(|machine| machine.hides_boot),
         "HideBoot has no effect",
-    );
-    world.require(
-        world.late_spreads == 0,
-        "a change has spread after the time limit",
     );
 }

@@ -2,11 +2,13 @@
 
 use super::api_server::OpenRecord;
 use super::controller::Controller;
+use super::executor;
 use super::scenario::Fault;
 use super::world::World;
 use crate::machine_reconciler::{self, SharedMemory};
+use std::pin::Pin;
 use std::sync::{Arc, Mutex};
-use std::task::{Context, Waker};
+use std::task::{Context, Poll, Waker};
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Work {
@@ -22,6 +24,9 @@ impl World {
             self.end_reconcile(index);
         }
         self.memory = Arc::new(SharedMemory::default());
+        self.lock = None;
+        self.open_call = None;
+        self.stale_operations = None;
     }
 
     pub fn forget(&mut self, index: usize) {
@@ -50,6 +55,10 @@ impl World {
                     OpenRecord::Sent | OpenRecord::SentRevert => Fault::KilledAfterCall(index),
                 })
             });
+        let kill = kill.or(self.open_call.map(|call| match call {
+            OpenRecord::Unsent => Fault::KilledBeforeReboot,
+            OpenRecord::Sent | OpenRecord::SentRevert => Fault::KilledAfterReboot,
+        }));
         kill.is_some_and(|kill| self.fault(kill, 60))
     }
 
@@ -61,13 +70,13 @@ impl World {
             }
         }
         let shared = &Mutex::new(self);
-        let mut running = Vec::new();
+        let mut running: Vec<(Work, Pin<Box<dyn Future<Output = ()>>>)> = Vec::new();
         while !queue.is_empty() || !running.is_empty() {
             let mut world = shared.lock().expect("no earlier panic");
-            world.end_failures();
-            if running.is_empty() {
-                world.note_seen_boots();
-            }
+            // One object is never reconciled twice at once.
+            let may_begin = queue
+                .iter()
+                .any(|work| running.iter().all(|(begun, _)| begun != work));
             if world.is_ichor_down() {
                 running.clear();
                 queue.clear();
@@ -75,32 +84,33 @@ impl World {
             } else if std::mem::take(&mut world.has_lost_process) || world.is_killed() {
                 running.clear();
                 world.restart();
-            } else if !queue.is_empty() && (running.is_empty() || world.fault(Fault::Overlap, 4)) {
+            } else if may_begin && (running.is_empty() || world.fault(Fault::Overlap, 4)) {
                 let work = match world.fixed_order {
                     Some(_) => queue.remove(0),
                     None => queue.swap_remove(world.random.below(queue.len())),
                 };
                 match work {
-                    Work::Operations => world.operate(),
+                    _ if running.iter().any(|(begun, _)| *begun == work) => queue.push(work),
+                    Work::Operations => running.push((work, Box::pin(executor::operate(shared)))),
                     Work::Machine(index) => {
                         let memory = Arc::clone(&world.memory);
-                        running.push(Box::pin(reconcile(Controller {
+                        let controller = Controller {
                             shared,
                             memory,
                             index,
-                        })));
+                        };
+                        running.push((work, Box::pin(reconcile(controller))));
                     }
                 }
             } else {
                 let next = world.random.below(running.len());
                 drop(world);
                 let context = &mut Context::from_waker(Waker::noop());
-                if running[next].as_mut().poll(context).is_ready() {
+                if running[next].1.as_mut().poll(context).is_ready() {
                     drop(running.swap_remove(next));
                 }
             }
         }
-        shared.lock().expect("no earlier panic").end_failures();
     }
 }
 
@@ -121,4 +131,17 @@ async fn reconcile(controller: Controller<'_, '_>) {
         world.note(&format!("the reconcile of {index} fails: {error}"));
     }
     world.end_reconcile(index);
+}
+
+/// Returns after the schedule could run something else. A killed process never gets past this.
+pub async fn let_others_run() {
+    let mut has_waited = false;
+    std::future::poll_fn(|_| {
+        if std::mem::replace(&mut has_waited, true) {
+            Poll::Ready(())
+        } else {
+            Poll::Pending
+        }
+    })
+    .await;
 }

@@ -1,158 +1,91 @@
-//! Requires that a bad change stays on one machine [one-gate]. The world knows by itself which
-//! setting has broken which machine.
+//! Requires that a bad change stays on one machine [one-gate]. These checks read neither a clock nor
+//! a status of Ichor: the world knows what each machine runs, and what is on its disk.
+//!
+//! A machine is *exposed* to a part if Ichor has sent it while the machine worked, and the part is in
+//! either place. A part is *bad* if it makes the sent configuration harmful.
 
-use super::controller::LIMITS;
-use super::patches::{Part, Patches};
+use super::operations::is_working;
+use super::patches::{Part, Patches, Setting, Value};
 use super::world::World;
-use crate::MachineExt as _;
-use crate::last_change::{ChangeState, has_failed_try};
-use crate::talos::membership::{is_powered_off, is_silent};
-use std::time::Duration;
 
-/// Rounds after which Ichor must know that a change has failed.
-pub const NOTICED: usize = 5;
-
-/// How a machine gets a configuration.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub enum Way {
-    Stage,
-    /// It is applied or tried.
-    Apply,
-    Install,
-    BootByPolicy,
-    BootByUpgrade,
-    BootByPerson,
-}
-
-/// What has really broken a machine.
-pub struct Failure {
-    /// The bad settings, for as long as the objects have them. A setting that Ichor has installed
-    /// with the machine has no record, so it is not among them.
-    fatal: Vec<Part>,
-    /// Whether another setting of its change was edited since. The failed machine gets every edit.
-    is_edited: bool,
-    began_at: Duration,
-    /// Rounds since then in which Ichor ran, and no operation waited for the machine.
-    age: usize,
-    /// Whether the store does not show its boot yet, and no operation could know of the failure: a
-    /// person has booted the machine, or has repaired it before its first reading.
-    is_unseen_boot: bool,
-}
+/// The start of the message of each check of safety.
+pub const UNSAFE: &str = "unsafe";
 
 impl World {
-    /// Notes that a working machine is about to run a configuration that breaks it.
-    pub fn note_failure(&mut self, index: usize, next: Patches, way: Way) {
-        let machine = &mut self.machines[index];
-        if !machine.runs.harm() && next.harm() && machine.failure.is_none() {
-            let parts = next.parts_since(machine.runs);
-            machine.failure = Some(Failure {
-                fatal: parts
-                    .filter(|part| part.1.is_bad() && machine.recent.contains(part))
-                    .filter(|part| !machine.excused.contains(part))
-                    .collect(),
-                is_edited: false,
-                began_at: self.elapsed,
-                age: 0,
-                is_unseen_boot: way == Way::BootByPerson,
-            });
-        }
-    }
-
-    /// Notes that a person has repaired a machine, so that its operation finds it healthy.
-    pub fn note_repair(&mut self, index: usize) {
-        let machine = &mut self.machines[index];
-        let is_unread = machine.object.boot_id() != Some(&machine.boot.to_string())
-            && !is_silent(&machine.object);
-        if let Some(failure) = &mut machine.failure {
-            failure.is_unseen_boot |= is_unread;
-        }
-    }
-
-    /// Notes which boots the store shows. Call this between two reconciles, because one that has
-    /// begun has read the store already.
-    pub fn note_seen_boots(&mut self) {
-        for machine in &mut self.machines {
-            let stored = machine.stale.as_ref().unwrap_or(&machine.object);
-            let is_seen = stored.boot_id() == Some(&machine.boot.to_string())
-                || (machine.runs.kill() && is_silent(stored) && is_silent(&machine.object));
-            if let Some(failure) = &mut machine.failure {
-                failure.is_unseen_boot &= !is_seen;
-            }
-        }
-    }
-
-    pub fn age_failures(&mut self) {
-        for index in 0..self.machines.len() {
-            let machine = &self.machines[index];
-            let is_awaited = self.request(index).is_some()
-                || machine.rollback.is_some()
-                || machine.stale.is_some()
-                || self.is_ichor_down();
-            if let Some(failure) = &mut self.machines[index].failure {
-                failure.age += usize::from(!is_awaited);
-            }
-        }
-    }
-
-    /// A failure ends with the last fatal setting, with its machine, and when that is healthy with the setting.
-    pub fn end_failures(&mut self) {
-        for machine in &mut self.machines {
-            machine.excused.retain(|part| self.patches.have(*part));
-            machine.failure.take_if(|failure| {
-                failure.is_edited |= machine.recent.iter().any(|part| !self.patches.have(*part));
-                let is_cured = |part: Part| machine.runs.have(part) && !machine.runs.harm();
-                failure
-                    .fatal
-                    .retain(|part| self.patches.have(*part) && !is_cured(*part));
-                // Nothing shows that a machine was powered on if it dies in that boot.
-                let is_unseen = machine.runs.kill()
-                    && is_powered_off(&machine.object)
-                    && !ChangeState::of(&machine.object).is_judged();
-                !machine.exists || failure.fatal.is_empty() || is_unseen
-            });
-        }
-    }
-
-    /// Ends the failures that a person has seen in a status, and has accepted.
-    pub fn excuse_reported_failures(&mut self) {
-        for machine in &mut self.machines {
-            if ChangeState::of(&machine.object).is_judged() || has_failed_try(&machine.object) {
-                let failure = machine.failure.take();
-                machine
-                    .excused
-                    .extend(failure.into_iter().flat_map(|failure| failure.fatal));
-            }
-        }
-    }
-
-    /// Requires that a working machine does not get a setting that has broken a machine.
-    ///
-    /// Staging harms nothing yet, so it is allowed until Ichor must have noticed the failure. Any
-    /// other way is a spread from the first moment, unless Ichor cannot know of a person's boot.
-    pub fn check_spread(&mut self, index: usize, next: Patches, way: Way) {
-        self.note(&format!("{way:?} {index}: {next:?}"));
-        let runs = self.machines[index].runs;
-        if runs.harm() || !next.harm() {
+    /// Notes that Ichor sends a configuration, in any mode or as a first configuration. Requires that
+    /// no other machine is exposed to one of its bad parts, or had to be repaired because of it.
+    pub fn expose(&mut self, index: usize, sent: Patches) {
+        self.end_exposures();
+        let machine = &self.machines[index];
+        if machine.runs.harm() {
             return;
         }
-        let mut is_late = false;
-        for (other, machine) in self.machines.iter().enumerate() {
-            let Some(failure) = &machine.failure else {
-                continue;
-            };
-            let gets_it = next
-                .parts_since(runs)
-                .any(|part| failure.fatal.contains(&part));
-            if !gets_it || (other == index && failure.is_edited) {
-                continue;
+        let is_installed = machine.is_installed;
+        let parts: Vec<Part> = sent
+            .parts_since(machine.runs)
+            .filter(|part| is_bad(*part, sent) && !self.staged_by_consent.contains(part))
+            .collect();
+        for part in parts {
+            for other in self.existing().filter(|other| *other != index) {
+                let other = &self.machines[other];
+                let text = format!("{UNSAFE}: a second machine is exposed to {part:?}");
+                self.require(!other.exposed_to.contains(&part), &text);
+                let text = format!("{UNSAFE}: {part:?} is sent after a repair by hand");
+                self.require(!other.repaired_from.contains(&part), &text);
             }
-            let fault = format!("a failed change has spread: {way:?}");
-            self.require(failure.age < NOTICED, &fault);
-            if way != Way::Stage && !failure.is_unseen_boot {
-                self.require(self.elapsed >= failure.began_at + LIMITS.overdue, &fault);
-                is_late = true;
+            // Nothing records what a new machine gets.
+            if is_installed {
+                self.machines[index].exposed_to.push(part);
             }
         }
-        self.late_spreads += usize::from(is_late);
     }
+
+    /// Notes that a person takes the bad parts from a machine.
+    pub fn note_repair(&mut self, index: usize) {
+        let machine = &mut self.machines[index];
+        let running = machine.exposed_to.iter().copied();
+        let running: Vec<Part> = running.filter(|part| machine.runs.have(*part)).collect();
+        machine.repaired_from.extend(running);
+    }
+
+    /// Forgets the parts that a machine no longer has, and the repairs whose part is no longer declared.
+    pub fn end_exposures(&mut self) {
+        for machine in &mut self.machines {
+            let (runs, saved) = (machine.runs, machine.saved);
+            machine
+                .exposed_to
+                .retain(|part| runs.have(*part) || saved.have(*part));
+            machine
+                .repaired_from
+                .retain(|part| self.patches.have(*part));
+        }
+    }
+
+    /// `tryAgain` allows one more exposure.
+    pub fn allow_next_exposure(&mut self) {
+        for machine in &mut self.machines {
+            machine.exposed_to.clear();
+            machine.repaired_from.clear();
+        }
+    }
+
+    /// Requires that a power cut would change no working machine. Call this when the faults have stopped.
+    pub fn check_disks_at_rest(&self) {
+        let is_at_rest = self.cluster.spec.paused != Some(true)
+            && !self.is_ichor_down()
+            && !self.operations.iter().any(is_working);
+        for machine in self.existing().map(|index| &self.machines[index]) {
+            let works = !machine.is_silent() && !machine.runs.harm() && machine.rollback.is_none();
+            let mut staged = machine.saved.parts_since(machine.runs);
+            self.require(
+                !(is_at_rest && works) || staged.all(|part| self.staged_by_consent.contains(&part)),
+                &format!("{UNSAFE}: a machine at rest has another configuration on its disk"),
+            );
+        }
+    }
+}
+
+fn is_bad((_, value): Part, sent: Patches) -> bool {
+    let is_cured = value == Value::Sickens && sent.0[Setting::Remedy as usize] == Value::Good;
+    value.is_bad() && !is_cured
 }

@@ -5,7 +5,6 @@ use super::controller::LIMITS;
 use super::patches::{Part, Patches};
 use super::scenario::Fault;
 use super::schedule::Work;
-use super::spread::{Failure, Way};
 use super::talos::KubeletController;
 use super::trace::Trace;
 use crate::common::seeded_tests::Random;
@@ -119,10 +118,10 @@ pub struct Machine {
     pub changed_at: Option<Duration>,
     /// When `runs` has last changed.
     pub configured_at: Duration,
-    pub failure: Option<Failure>,
-    /// The settings whose fault on this machine is no failure: a person has accepted it, or it began
-    /// with the first configuration, which has no record, and Talos may report it without a gap.
-    pub excused: Vec<Part>,
+    /// The bad parts that Ichor has sent it while it worked, and that it still has.
+    pub exposed_to: Vec<Part>,
+    /// Those that a person has taken from it, and that are still declared.
+    pub repaired_from: Vec<Part>,
 }
 
 impl Machine {
@@ -198,8 +197,16 @@ pub struct World {
     pub is_inside: bool,
     /// Whether Ichor's process has ended together with the only control plane.
     pub has_lost_process: bool,
-    /// The spreads after the time limit of a machine that had no verdict.
-    pub late_spreads: usize,
+    /// The parts that a person has let Ichor stage on all machines.
+    pub staged_by_consent: Vec<Part>,
+    /// The name of the operation that has the disruption lock.
+    pub lock: Option<String>,
+    /// Counts the writes of operations.
+    pub revision: usize,
+    /// What the store shows of the operations, while it lacks their last write.
+    pub stale_operations: Option<Vec<TalosOperation>>,
+    /// Whether an operation has recorded a call, and whether that is sent. `None` once its response is stored.
+    pub open_call: Option<OpenRecord>,
     pub operations: Vec<TalosOperation>,
     pub power_offs: Vec<TalosOperation>,
     /// Counts the edits of the objects.
@@ -242,7 +249,11 @@ impl World {
             control_planes: size.control_planes,
             is_inside: size.is_inside,
             has_lost_process: false,
-            late_spreads: 0,
+            staged_by_consent: Vec::new(),
+            lock: None,
+            revision: 0,
+            stale_operations: None,
+            open_call: None,
             operations: Vec::new(),
             power_offs: Vec::new(),
             edits: 0,
@@ -303,8 +314,8 @@ impl World {
             lacks_kubelet: false,
             changed_at: None,
             configured_at: Duration::ZERO,
-            failure: None,
-            excused: Vec::new(),
+            exposed_to: Vec::new(),
+            repaired_from: Vec::new(),
         });
     }
 
@@ -390,26 +401,26 @@ impl World {
             let queue = machines.chain([Work::Operations; 3]).collect();
             self.work(queue);
             self.report_edits();
-            self.age_failures();
+            self.stale_operations = None;
         }
     }
 
-    pub fn boot(&mut self, index: usize, way: Way) {
+    pub fn boot(&mut self, index: usize) {
         self.has_lost_process |= self.is_inside && index == 0;
         self.machines[index].boot += 1;
         self.machines[index].is_off = false;
         self.machines[index].kubelet_controller = KubeletController::default();
         self.machines[index].lacks_kubelet = true;
-        self.activate(index, self.machines[index].saved, way);
+        self.activate(index, self.machines[index].saved);
     }
 
     /// Lets a machine run a configuration.
-    pub fn activate(&mut self, index: usize, next: Patches, way: Way) {
-        self.note_failure(index, next, way);
+    pub fn activate(&mut self, index: usize, next: Patches) {
         let machine = &mut self.machines[index];
         machine.runs = next;
         machine.rollback = None;
         machine.configure(self.elapsed);
+        self.end_exposures();
     }
 
     pub fn require(&self, holds: bool, fault: &str) {
@@ -425,7 +436,7 @@ impl World {
         lines.extend(all.map(|conditions| {
             let texts = conditions
                 .iter()
-                .map(|one| format!("{}: {:.80}", one.reason, one.message));
+                .map(|one| format!("{}: {:.200}", one.reason, one.message));
             Vec::from_iter(texts.collect::<BTreeSet<_>>()).join(" | ")
         }));
         lines.join("\n")
