@@ -9,7 +9,7 @@ use std::fmt;
 /// A setting with the new value that Ichor may send to machines.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, KubeSchema)]
 pub struct Acceptance {
-    /// Kind of a risky change: "endpoint", "removeAddress", "sharedAddress", "cni", "kubePrism", "hostDNS" (CoreDNS loses the resolver of the host), "nameServers" (CoreDNS loses a name server), "diskEncryption", "hostname", "closedPort" (stop checking that the Kubernetes API is reachable), "closedToPods" (a firewall blocks Ichor's Pods), "outsideSubnets" (etcd or kubelet subnets match no address), "withoutVIP", "withoutTry" (no try mode), "tryAgain" (resend a failed change), "nextBoot" (discard a staged configuration), "untestedTalos", "pruned" (all patches from Git were deleted), "otherSettings" (changes too many to list), or the path of a setting as "ichor config diff" prints it. For a failed preflight check of an operation: "overlay", "removeFromImage", "lastHealthyNode", "closedBudget" (a PodDisruptionBudget allows no eviction), "lastReplica", "blockingPod", "cephWarning" or "failingController".
+    /// Kind of a risky change: "endpoint", "removeAddress", "sharedAddress", "cni", "kubePrism", "hostDNS" (CoreDNS loses the resolver of the host), "nameServers" (CoreDNS loses a name server), "diskEncryption", "hostname", "closedPort" (stop checking that the Kubernetes API is reachable), "closedToPods" (a firewall blocks Ichor's Pods), "outsideSubnets" (etcd or kubelet subnets match no address), "withoutVIP", "withoutTry" (no try mode), "tryAgain" (resend a failed change), "stage" (save a change that needs a reboot on all machines), "nextBoot" (discard a staged configuration), "untestedTalos", "pruned" (all patches from Git were deleted), "otherSettings" (changes too many to list), or the path of a setting as "ichor config diff" prints it. For a failed preflight check of an operation: "overlay", "removeFromImage", "lastHealthyNode", "closedBudget" (a PodDisruptionBudget allows no eviction), "lastReplica", "blockingPod", "cephWarning" or "failingController".
     #[schemars(length(min = 1, max = 512))]
     pub setting: String,
     /// Value of the setting, such as https://10.5.0.3:6443 for a new endpoint.
@@ -54,6 +54,9 @@ impl Acceptance {
     pub const WITHOUT_TRY: &str = "withoutTry";
     /// A failed change is sent once more. The value identifies the failed attempt.
     pub const TRY_AGAIN: &str = "tryAgain";
+    /// A change that needs a reboot is saved on all machines, so that any boot activates it. The value
+    /// is the ID of the change.
+    pub const STAGE: &str = "stage";
     /// A restored machine loses the configuration that it has staged for its next boot, and keeps
     /// the configuration that it runs.
     pub const NEXT_BOOT: &str = "nextBoot";

@@ -63,9 +63,10 @@ pub use etcd::{DeadMember, DeadMembers, DefragmentPolicy, EtcdAlarm, EtcdDatabas
 pub use hardware::{BootImage, Hardware, HardwareDisk, HardwareLink};
 pub use identity::{IdentityMatch, MachineIdentity};
 pub use machine::{
-    Approval, ControllerFault, ControllerWarning, EXPLANATION_MAX, EncryptionRecord, FailedChange,
-    HealthState, ImageRecord, InheritedEffects, Install, InstallationRecord, MachineAddressing,
-    MachineHealth, MachineNetwork, MachineRole, RebootRecord, Route, ServersRecord, SettingsRecord,
+    Approval, ControllerFault, ControllerWarning, Delivery, DeliveryOutcome, EXPLANATION_MAX,
+    EncryptionRecord, FailedChange, HealthState, ImageRecord, InheritedEffects, Install,
+    InstallationRecord, MachineAddressing, MachineHealth, MachineNetwork, MachineRole,
+    RebootRecord, Route, ServersRecord, SettingsRecord, StagePurpose, StageState, StagedRecord,
     Taint, TalosMachine, TalosMachineSpec, TalosMachineStatus, TrialRecord, TryRecord,
     UnprovenChange, Verdict,
 };
@@ -74,11 +75,11 @@ pub use node_labels::{NODE_ROLE, is_worker_role, kubelet_may_set};
 pub use node_name::node_name;
 pub use object_name::{is_namespace_name, is_object_name};
 pub use operation::{
-    ApplyManifests, CaRotation, CiliumUpgrade, ClusterShutdown, EarlyEnd, EtcdDefragment,
-    EtcdRestore, IgnoredProblem, KubernetesUpgrade, MachineOperationPhase, MachineOperationStatus,
-    NodeOperation, OperationPhase, OperationWait, RebootOrder, ReplaceControlPlane, RollingReboot,
-    StorageProblem, TalosOperation, TalosOperationSpec, TalosOperationStatus, TalosUpgrade,
-    VolumeCheck,
+    ApplyManifests, CaRotation, CiliumUpgrade, ClusterShutdown, DeliveryRequest, EarlyEnd,
+    EtcdDefragment, EtcdRestore, IgnoredProblem, KubernetesUpgrade, MachineOperationPhase,
+    MachineOperationStatus, NodeOperation, OperationPhase, OperationWait, RebootOrder,
+    ReplaceControlPlane, RollingReboot, StorageProblem, TalosOperation, TalosOperationSpec,
+    TalosOperationStatus, TalosUpgrade, VolumeCheck,
 };
 pub use operation_kind::OperationKind;
 pub use patch::{PatchSecretRef, TalosConfigPatch, TalosConfigPatchSpec, TalosConfigPatchStatus};

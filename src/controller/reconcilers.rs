@@ -145,7 +145,7 @@ impl Reconcilers {
             self.settings.clone(),
             own_node,
             self.args.backups.backup_claims_dir.clone(),
-            self.args.machines.test_limits(),
+            self.args.machines.claim_limits(),
             self.args.machines.machine_quiet_time,
         ));
         self.own_metrics.alerts.report(&self.stores, &self.metrics);

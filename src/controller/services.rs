@@ -11,8 +11,9 @@ use crate::kit::{Manager, Waker};
 use crate::runtime::api_server::Roots;
 use crate::runtime::fence::Fence;
 use ichor_core::git::restored::Revision;
+use ichor_core::machine_reconciler::SharedMemory;
+use ichor_core::machines::change::claims::ClaimLimits;
 use ichor_core::machines::patches::Verified;
-use ichor_core::machines::testing::TestLimits;
 use ichor_core::operations::power_policy::Watch;
 use ichor_core::operations::steps::Wait;
 use ichor_crds::{TalosCluster, TalosMachine};
@@ -52,6 +53,8 @@ pub struct Services {
     /// The objects with which each machine was last compared, by its UID. A machine that would
     /// lose a setting has no entry.
     pub lossless: Memory<Revision>,
+    /// What the reconciler of machines remembers about them and their changes.
+    pub machine_memory: Arc<SharedMemory>,
     /// Writes the statuses of machines, and deletes them.
     pub machine_objects: Api<TalosMachine>,
     /// Writes the rotations in the statuses of clusters.
@@ -75,7 +78,7 @@ pub struct Services {
     /// Time between two attempts when time can fix a failure (record 0060).
     pub recheck: Duration,
     /// For how long a machine is watched after a change before others follow, and for how long at most.
-    pub test_limits: TestLimits,
+    pub claim_limits: ClaimLimits,
     /// Whether loopback and link-local addresses are dialled.
     pub allow_local_addresses: bool,
 }
@@ -109,7 +112,7 @@ impl Services {
         settings: Settings,
         own_node: Option<String>,
         claims: PathBuf,
-        test_limits: TestLimits,
+        claim_limits: ClaimLimits,
         quiet: Duration,
     ) -> Self {
         let (client, namespace) = (manager.client.clone(), manager.namespace.clone());
@@ -139,6 +142,7 @@ impl Services {
             registrations: Registrations::default(),
             verified: Memory::default(),
             lossless: Memory::default(),
+            machine_memory: Arc::default(),
             machine_objects: manager.api(),
             cluster_objects: manager.api(),
             silences: FirstSeen::default(),
@@ -150,7 +154,7 @@ impl Services {
             leader: settings.leader,
             operation_queue: OnceLock::new(),
             recheck: settings.recheck,
-            test_limits,
+            claim_limits,
             allow_local_addresses,
         }
     }

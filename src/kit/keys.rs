@@ -1,6 +1,7 @@
 //! Keys by which reconcilers find objects, in addition to their names.
 
 use ichor_core::InPart;
+use ichor_core::last_change::pending_blocker;
 use ichor_core::machines::{addresses, change::gate::concerns_others};
 use ichor_crds::{
     LocalReference, MachineIdentity, MachineReclaim, MachineRole, NodeAddress, Selectable,
@@ -52,6 +53,8 @@ pub enum Key {
     ControlPlane(String),
     /// The same, for machines whose change may hold others.
     Unsettled(String),
+    /// The same, for machines whose pending change is blocked.
+    Blocked(String),
     /// SMBIOS UUID of the machine. Both byte orders of a UUID give the same key.
     Uuid(SystemUuid),
     /// An address of the machine.
@@ -119,12 +122,14 @@ impl Kind for TalosMachine {
         let is_control_plane = spec.role == Some(MachineRole::ControlPlane);
         let control_plane = cluster.filter(|_| is_control_plane);
         let unsettled = cluster.filter(|_| concerns_others(self));
+        let blocked = cluster.filter(|_| pending_blocker(self).is_some());
         let status = self.status.as_ref();
         let dialled = self.dial_endpoint().and_then(|text| text.parse().ok());
         let keys = [
             Key::cluster(cluster),
             control_plane.map(|cluster| Key::ControlPlane(cluster.name.clone())),
             unsettled.map(|cluster| Key::Unsettled(cluster.name.clone())),
+            blocked.map(|cluster| Key::Blocked(cluster.name.clone())),
             Key::uuid(&spec.identity),
             spec.hostname.as_deref().and_then(node_name).map(Key::Node),
             status.and_then(|it| it.node_name.clone()).map(Key::Node),

@@ -11,7 +11,7 @@ use crate::common::version::Minor;
 use crate::earlier::effects::{
     keeps_reboot_for_features, keeps_wipe_for_ephemeral, keeps_worst_case,
 };
-use crate::last_change::LastChange;
+use crate::last_change::{LastChange, pending_blocker, pending_hash};
 use ichor_crds::{Install, TalosMachine};
 use ichor_machineconfig::{
     Concealed, Config, DIFFERENCES_MAX, Difference, Effect, Inventory, disk_expression, effect,
@@ -141,7 +141,7 @@ fn lower_effects(
         if difference.is_live_since_1_14 && runs_1_14_or_later(machine) && !removes_last_udev_rule {
             difference.effect = Effect::Immediate;
         } else if needs_wipe && is_install_disk(&difference.path) {
-            if is_revert(last, current, rendered, is_install_disk) {
+            if is_revert(machine, last, current, rendered, is_install_disk) {
                 difference.effect = Effect::Immediate;
             } else if let Some(disk) = install_disk(machine, rendered) {
                 difference.effect = Effect::Immediate;
@@ -152,7 +152,7 @@ fn lower_effects(
         } else if needs_wipe
             && is_ephemeral(&difference.path)
             && ephemeral_loses_limit(rendered, current)
-            && is_revert(last, current, rendered, |path| {
+            && is_revert(machine, last, current, rendered, |path| {
                 path.starts_with("VolumeConfig: provisioning")
             })
         {
@@ -161,7 +161,7 @@ fn lower_effects(
         } else if needs_wipe && is_volume_size(&difference.path) {
             if may_grow(&difference.path, current, rendered) == Some(true) {
                 difference.effect = Effect::Reboot;
-            } else if is_revert(last, current, rendered, is_volume_size) {
+            } else if is_revert(machine, last, current, rendered, is_volume_size) {
                 difference.effect = Effect::Immediate;
             }
         }
@@ -189,18 +189,17 @@ fn runs_1_14_or_later(machine: &TalosMachine) -> bool {
 /// Talos ignores the old disk or the smaller size in such a revert. If Ichor held the revert for a
 /// wipe, its other settings would not reach the machine either.
 fn is_revert(
+    machine: &TalosMachine,
     last: &LastChange,
     current: &Config,
     rendered: &Config,
     selects_path: fn(&str) -> bool,
 ) -> bool {
-    // Once a revert is staged, `last` no longer has the unproven change, so the comparison below
-    // would not recognize the revert.
-    let staged = last
-        .reboot
-        .as_ref()
-        .and_then(|reboot| reboot.config_hash.as_ref());
-    if staged.is_some_and(|staged| *staged == hash(&rendered.to_yaml())) {
+    // While a revert waits for its reboot, the change may be proven. The comparison below would then no
+    // longer recognize the revert.
+    if pending_hash(machine).is_some_and(|pending| pending == hash(&rendered.to_yaml()))
+        && pending_blocker(machine).is_none()
+    {
         return true;
     }
     let Some(change) = last.unproven() else {

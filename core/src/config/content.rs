@@ -139,18 +139,24 @@ impl Content {
         Self::Sections { names, hash }
     }
 
-    /// Adds the tags of the `earlier` change that the machine runs, and that `update` replaces. Until
-    /// the update takes effect, each render needs them in the record, or it would keep them.
+    /// Adds the parts of the `earlier` change that `selects` picks, if the machine runs them, and `update`
+    /// replaces them. Until the update takes effect, each render needs such a tag in the record, or it
+    /// would keep the tag.
     #[must_use]
-    pub(crate) fn with_outgoing_tags(self, earlier: &Self, update: &Update) -> Self {
+    pub(crate) fn with_outgoing(
+        self,
+        earlier: &Self,
+        update: &Update,
+        selects: impl Fn(&Part) -> bool,
+    ) -> Self {
         let Self::Parts(mut parts) = self else {
             return self;
         };
-        for tag in earlier.parts().iter().filter(|part| part.is_tag()) {
-            let is_outgoing =
-                update.running_value(tag) == tag.after && update.rendered.value(tag) != tag.after;
-            if is_outgoing && parts.len() < ENTRIES_MAX && !parts.contains(tag) {
-                parts.push(tag.clone());
+        for part in earlier.parts().iter().filter(|part| selects(part)) {
+            let is_outgoing = update.running_value(part) == part.after
+                && update.rendered.value(part) != part.after;
+            if is_outgoing && parts.len() < ENTRIES_MAX && !parts.contains(part) {
+                parts.push(part.clone());
             }
         }
         Self::Parts(parts)
@@ -310,6 +316,22 @@ impl Content {
         Self::Parts(missing.cloned().collect())
     }
 
+    /// Returns the parts of this change that the machine runs before it gets `update`. Whole sections
+    /// do not show that, so they count only if the update leaves them alone.
+    #[must_use]
+    pub(crate) fn running_before(&self, update: &Update) -> Self {
+        match self {
+            Self::Parts(parts) => {
+                let running = parts
+                    .iter()
+                    .filter(|part| update.running_value(part) == part.after);
+                Self::Parts(running.cloned().collect())
+            }
+            Self::Sections { .. } if self.shares_section(update) => Self::NOTHING,
+            Self::Sections { .. } => self.clone(),
+        }
+    }
+
     /// Whether the first configuration of a new machine has any part of this change. A removal
     /// counts only if the new machine has the same role as the changed one, because a machine of
     /// another role may never have had the setting.
@@ -426,7 +448,7 @@ impl Update {
 
 /// Returns the digest that identifies a part on any machine. The digest of a new value already
 /// includes its place. A removal has no value, so its place identifies it.
-fn part_digest(part: &Part) -> u64 {
+pub(crate) fn part_digest(part: &Part) -> u64 {
     part.after.unwrap_or(part.place)
 }
 

@@ -51,6 +51,7 @@ pub fn spelling_suggestion(entry: &Acceptance) -> Option<&'static str> {
         Acceptance::WITHOUT_VIP,
         Acceptance::WITHOUT_TRY,
         Acceptance::TRY_AGAIN,
+        Acceptance::STAGE,
         Acceptance::NEXT_BOOT,
         Acceptance::PRUNED,
         Acceptance::UNTESTED_TALOS,

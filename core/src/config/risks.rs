@@ -216,7 +216,7 @@ pub fn subnet_lists_of_boot(
     running: &Config,
     next: Option<&Config>,
 ) -> Vec<SubnetList> {
-    if next.is_none() && last.reboot.is_some() {
+    if next.is_none() && last.staged.is_some() {
         return Vec::new();
     }
     subnet_lists(machine, running, next.unwrap_or(running))

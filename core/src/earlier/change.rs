@@ -24,16 +24,12 @@ pub(crate) fn may_have_inherited_reboot(status: &Value) -> bool {
         && !reboot["recordedAt"].is_null()
 }
 
-/// Whether a machine has accepted its staged configuration on this boot.
-///
-/// Releases up to 0.3.0 recorded the boot before they sent the configuration, and had no ID of the
-/// change. Such a record counts only if it has Talos's response.
-pub(crate) fn is_staged_on(machine: &TalosMachine, boot_id: &str) -> bool {
-    reboot_record(machine).is_some_and(|reboot| {
-        let is_answered =
-            reboot.recorded_at.is_none() || reboot.accepted_at.is_some() || reboot.change.is_some();
-        is_answered && reboot.boot_id.as_deref() == Some(boot_id)
-    })
+/// Removes `status.unsafeToReboot` once its staged change is gone. Releases up to 0.11.0 set the
+/// field on a machine that had staged a failed change.
+pub(crate) fn forget_unsafe_stage(status: &mut TalosMachineStatus) {
+    if status.staged.is_none() {
+        status.unsafe_to_reboot = None;
+    }
 }
 
 /// Returns the ID of the change in a trial that a release up to 0.4.0 has begun. Those releases

@@ -4,7 +4,7 @@ use ichor_crds::TalosMachine;
 use serde_json::json;
 
 /// The fields of a machine's status that release 0.11.0 does not know.
-const NEW_FIELDS: [&str; 11] = [
+const NEW_FIELDS: [&str; 13] = [
     "format",
     "health",
     "encryption",
@@ -16,6 +16,8 @@ const NEW_FIELDS: [&str; 11] = [
     "unsafeToReboot",
     "installerError",
     "inherited",
+    "staged",
+    "delivery",
 ];
 
 /// Returns the machine as Ichor reads it after release 0.11.0 has written its status back.

@@ -14,7 +14,10 @@ pub(crate) use record::{Record, Unproven};
 pub use state::ChangeState;
 pub(crate) use state::{Failure, Release};
 
-use ichor_crds::{RebootRecord, TalosMachine, TalosMachineStatus, TrialRecord, TryRecord};
+use ichor_crds::{
+    DeliveryOutcome, RebootRecord, StagePurpose, StagedRecord, TalosMachine, TalosMachineStatus,
+    TrialRecord, TryRecord,
+};
 
 /// Length of the ID of a change.
 pub(crate) const ID_LENGTH: usize = 16;
@@ -27,8 +30,8 @@ pub struct LastChange {
     pub record: Record,
     /// The configuration that was sent in try mode, until Ichor confirms it.
     pub tried: Option<Box<TryRecord>>,
-    /// The configuration for the next boot, and the progress of that reboot.
-    pub reboot: Option<Box<RebootRecord>>,
+    /// The configuration that Ichor has sent for the next boot.
+    pub staged: Option<Box<StagedRecord>>,
     /// The place of the machine in the rollout, for the next leader.
     pub trial: Option<Box<TrialRecord>>,
     /// Whether the change was staged, and the machine has not been seen to reboot since.
@@ -59,7 +62,7 @@ impl LastChange {
                 failed: status.failed_change.as_deref().cloned(),
             },
             tried: status.network_try.clone(),
-            reboot: status.reboot.clone(),
+            staged: status.staged.clone(),
             trial: status.trial.clone(),
         }
     }
@@ -74,13 +77,9 @@ impl LastChange {
         self.record.failed.is_some()
     }
 
-    /// Returns the change that waits for the next boot, unless it corrects a failed one.
-    pub(crate) fn newly_staged(&self) -> Option<&Unproven> {
-        if self.state() == ChangeState::Staged && !self.has_verdict() {
-            self.unproven()
-        } else {
-            None
-        }
+    /// Returns why Ichor has staged a change, if it has.
+    pub(crate) fn stage_purpose(&self) -> Option<StagePurpose> {
+        self.staged.as_ref()?.purpose
     }
 
     /// Whether the unproven change was sent for the next boot. The machine may have booted since.
@@ -130,14 +129,51 @@ fn is_open(tried: &TryRecord) -> bool {
     tried.failed != Some(true)
 }
 
-/// Returns the record of a machine's staged configuration and of the reboot into it.
+/// Returns the record of the reboot that a machine's pending change needs.
 pub fn reboot_record(machine: &TalosMachine) -> Option<&RebootRecord> {
     machine.status.as_ref()?.reboot.as_deref()
 }
 
-/// Returns the hash of the configuration that Ichor has sent to a machine for its next boot.
-pub fn staged_hash(machine: &TalosMachine) -> Option<&str> {
+/// Returns the hash of the configuration that a machine gets with its next reboot by Ichor.
+pub fn pending_hash(machine: &TalosMachine) -> Option<&str> {
     reboot_record(machine)?.config_hash.as_deref()
+}
+
+/// Returns why a reboot would go without the pending change of a machine.
+pub fn pending_blocker(machine: &TalosMachine) -> Option<&str> {
+    reboot_record(machine)?.blocked_by.as_deref()
+}
+
+/// Whether a reboot by Ichor is expected to activate a pending change of the machine.
+pub fn has_deliverable_change(machine: &TalosMachine) -> bool {
+    let is_withheld = machine
+        .status
+        .iter()
+        .flat_map(|status| &status.delivery)
+        .any(|delivery| delivery.outcome == DeliveryOutcome::Without);
+    pending_hash(machine).is_some() && pending_blocker(machine).is_none() && !is_withheld
+}
+
+/// Returns the content of that change.
+pub fn deliverable_change(machine: &TalosMachine) -> Option<Content> {
+    let reboot = reboot_record(machine).filter(|_| has_deliverable_change(machine))?;
+    Some(Content::from_stored(&reboot.parts, None))
+}
+
+/// Returns the ID of a machine's pending change, whether something blocks it or not.
+pub(crate) fn pending_change_id(machine: &TalosMachine) -> Option<&String> {
+    let pending = reboot_record(machine).filter(|record| record.config_hash.is_some())?;
+    pending.change.as_ref()
+}
+
+/// Returns the record of the configuration that Ichor has sent to a machine for its next boot.
+pub fn staged_record(machine: &TalosMachine) -> Option<&StagedRecord> {
+    machine.status.as_ref()?.staged.as_deref()
+}
+
+/// Returns the hash of that configuration.
+pub fn staged_hash(machine: &TalosMachine) -> Option<&str> {
+    Some(&staged_record(machine)?.config_hash)
 }
 
 /// Whether Ichor is draining the machine of this record, or is waiting for its return.

@@ -42,6 +42,8 @@ pub struct Unproven {
     pub recorded_at: Option<Timestamp>,
     /// The ID of the boot on which the change was staged, if it needs a reboot.
     pub staged_on: Option<String>,
+    /// When Ichor first saw the machine on a later boot than that.
+    pub booted_at: Option<Timestamp>,
     /// The boot and the version of the configuration that the change replaces, until Talos has
     /// responded. While the machine reports the same ones, the change has not arrived.
     pub replaces: Option<String>,
@@ -59,18 +61,11 @@ impl Unproven {
 
 impl From<&UnprovenChange> for Unproven {
     fn from(stored: &UnprovenChange) -> Self {
-        // An entry without digests is the name of a whole section.
-        let content = match stored.parts.iter().map(|text| Part::parse(text)).collect() {
-            Some(parts) => Content::Parts(parts),
-            None => Content::Sections {
-                names: stored.parts.clone(),
-                hash: stored.hash.clone(),
-            },
-        };
         Self {
-            content,
+            content: Content::from_stored(&stored.parts, stored.hash.clone()),
             recorded_at: stored.recorded_at.as_ref().map(|time| time.0),
             staged_on: stored.staged_on.clone(),
+            booted_at: stored.booted_at.as_ref().map(|time| time.0),
             replaces: stored.replaces.clone(),
             is_undone: stored.undone == Some(true),
         }
@@ -79,15 +74,13 @@ impl From<&UnprovenChange> for Unproven {
 
 impl From<Unproven> for UnprovenChange {
     fn from(change: Unproven) -> Self {
-        let (parts, hash) = match change.content {
-            Content::Parts(parts) => (parts.iter().map(Part::to_string).collect(), None),
-            Content::Sections { names, hash } => (names, hash),
-        };
+        let (parts, hash) = change.content.into_stored();
         Self {
             parts,
             hash,
             recorded_at: change.recorded_at.map(Time),
             staged_on: change.staged_on,
+            booted_at: change.booted_at.map(Time),
             replaces: change.replaces,
             undone: change.is_undone.then_some(true),
         }
@@ -111,6 +104,25 @@ pub enum Content {
 impl Content {
     /// The content of no change.
     pub(crate) const NOTHING: Self = Self::Parts(Vec::new());
+
+    /// Reads the entries in a status. An entry without digests is the name of a whole section.
+    pub(crate) fn from_stored(entries: &[String], hash: Option<String>) -> Self {
+        match entries.iter().map(|text| Part::parse(text)).collect() {
+            Some(parts) => Self::Parts(parts),
+            None => Self::Sections {
+                names: entries.to_vec(),
+                hash,
+            },
+        }
+    }
+
+    /// Returns the entries for a status, and the fingerprint of whole sections.
+    pub(crate) fn into_stored(self) -> (Vec<String>, Option<String>) {
+        match self {
+            Self::Parts(parts) => (parts.iter().map(Part::to_string).collect(), None),
+            Self::Sections { names, hash } => (names, hash),
+        }
+    }
 
     /// Whether the change has neither a part nor a section.
     pub fn is_empty(&self) -> bool {

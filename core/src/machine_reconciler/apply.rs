@@ -6,7 +6,7 @@
 //! during the call. Only then is the configuration sent, and Talos's response reported.
 
 use super::memory::Converged;
-use super::others::{self, Live};
+use super::others;
 use super::process::{Process, cluster_of, uid};
 use super::report::{report, with_trial_record};
 use super::timers::run_try_timer;
@@ -15,11 +15,9 @@ use super::writer::{Response, Writer};
 use crate::Next;
 use crate::common::status::spec_changed;
 use crate::common::text::{LINE_MAX, shorten};
-use crate::last_change::{ChangeState, staged_hash};
 use crate::machines::{
     ApplyPlan, Comparison, ConfirmPlan, Facts, Report, derive_conditions, record_answers,
-    report_gate, report_operation, report_refusal, report_turn, report_wait, set_health,
-    tries_api_server,
+    report_operation, report_refusal, report_turn, report_wait, set_health, tries_api_server,
 };
 use crate::operations::beside::operation_on;
 use crate::talos::calls::Answer;
@@ -112,21 +110,25 @@ async fn send<W: Writer>(
     if plan.checks_cluster && !are_objects_current(process, facts).await? {
         return Ok(Sent::Outdated);
     }
-    if let Some(mut status) = plan.announced.take() {
+    if others::catch_up(process, &facts.machine).await? {
+        return Ok(Sent::Outdated);
+    }
+    let record = plan.announced.take().map(|mut status| {
         record_answers(&mut status, facts);
         // The status may say "unhealthy" because of one failed read. If the report of the call were
         // lost, a fault of this change would seem older than the change, and would never fail it.
         set_health(&mut status, facts);
         derive_conditions(&mut status, &facts.machine, facts.now);
-        let changed = with_trial_record(process, facts, status);
-        facts.machine = process.store_record(&facts.machine, changed).await?;
+        with_trial_record(process, facts, status)
+    });
+    if !others::claim(process, facts, record.as_ref()) {
+        return Ok(Sent::Outdated);
+    }
+    if let Some(record) = record {
+        facts.machine = process.store_record(&facts.machine, record).await?;
         with_rollout(process, &facts.machine, |rollout| {
             plan.note_record(rollout, &facts.machine);
         });
-    } else if plan.staged && is_store_behind(process, facts).await? {
-        // The record is known only from the store, and the report of a failed call may have removed
-        // it since.
-        return Ok(Sent::Outdated);
     }
     // A record without its call would look like a failed try, so a failed read gives way, too.
     let waits = give_way(process, facts, plan, status_before)
@@ -149,8 +151,7 @@ async fn send<W: Writer>(
 }
 
 /// Returns the report of a change that gives way to an operation. That operation has another control
-/// plane in progress [one-control-plane-at-a-time], or reboots a machine into the same change
-/// [one-test-at-a-time].
+/// plane in progress [one-control-plane-at-a-time].
 ///
 /// A change and an operation each write their own status first, and then read the other's. So an
 /// operation that began earlier is found here, and one that begins after this read sees the recorded
@@ -161,34 +162,22 @@ async fn give_way<W: Writer>(
     plan: &ApplyPlan<W::Running>,
     status_before: Option<&TalosMachineStatus>,
 ) -> anyhow::Result<Option<Report>> {
-    let checks_control_planes = plan.gives_way && !facts.others.control_planes.is_empty();
-    if !checks_control_planes && !plan.checks_reboots {
+    if !plan.gives_way || facts.others.control_planes.is_empty() {
         return Ok(None);
     }
     let operations = process.live_operations(cluster_of(&facts.machine)).await?;
-    let mut before = before_call(facts, status_before);
-    if checks_control_planes
-        && let Some(operation) = operation_on(&facts.others.control_planes, &operations)
-    {
-        return Ok(Some(report_operation(
-            &before,
+    let operation = operation_on(&facts.others.control_planes, &operations);
+    Ok(operation.map(|operation| {
+        report_operation(
+            &before_call(facts, status_before),
             &operation,
             process.settings(),
-        )));
-    }
-    let live = Live::read(process, &facts.machine, Some(operations)).await?;
-    others::refresh(process, &mut before, &live);
-    Ok(report_gate(&before, process.settings()))
-}
-
-/// Whether the API server has another record of a staged configuration than the store.
-async fn is_store_behind<W: Writer>(process: &W, facts: &Facts) -> anyhow::Result<bool> {
-    let live = process.live_machine(&facts.machine.name_any()).await?;
-    Ok(live.is_none_or(|live| staged_hash(&live) != staged_hash(&facts.machine)))
+        )
+    }))
 }
 
 /// Makes the running configuration permanent. The call is safe to repeat, so the status shows the
-/// try or the staged change until Talos has accepted the call.
+/// try until Talos has accepted the call.
 pub async fn confirm<W: Writer>(
     process: &W,
     facts: &mut Facts,
@@ -200,13 +189,6 @@ pub async fn confirm<W: Writer>(
     // which a renewal of the Lease proves [try-the-only-api-server].
     if tries_api_server(&facts.machine) {
         process.lease_renewed().await?;
-    }
-    // No write precedes this call, so no conflict reveals a store that is behind. The machine may
-    // have staged its correction by now, and must not drop that [read-live-before-acting].
-    if ChangeState::of(&facts.machine) == ChangeState::Staged
-        && is_store_behind(process, facts).await?
-    {
-        return Ok(Next::After(settings.watch));
     }
     match process.confirm(&plan.connection, &plan.hash).await {
         Answer::Accepted => {

@@ -1,20 +1,20 @@
 //! Compares the configuration that a machine runs with the rendered one, and asks Talos about the
 //! change.
 
-use super::memory::Converged;
-use super::others::{self, Live};
+use super::memory::{Converged, Timer};
+use super::others;
 use super::process::{Process, cluster_of, uid};
 use super::reader::{Compared, Reader, Unread};
+use super::timers;
 use super::turns::{self, with_rollout};
 use crate::Parsed;
 use crate::config::configuration::hash;
 use crate::earlier::change::parts_of_inherited_id;
-use crate::last_change::ChangeState;
-use crate::last_change::is_trying;
+use crate::last_change::{LastChange, is_trying};
 use crate::machines::{
-    Comparison, Facts, Rank, Reading, Upkeep, converged, holds_endpoint, may_miss_try,
-    needs_addresses, needs_dry_run, needs_staged, needs_subnet_check, reboot_since,
-    responds_unhealthy,
+    Comparison, Facts, Rank, Reading, Upkeep, converged, earlier_dry_run, holds_endpoint,
+    may_be_in_foreign_try, may_miss_try, needs_addresses, needs_dry_run, needs_staged,
+    needs_subnet_check, reboot_since, responds_unhealthy,
 };
 use crate::talos::calls::Cause;
 use ichor_crds::TalosMachine;
@@ -75,6 +75,11 @@ pub async fn add_upkeep<R: Reader>(
     if let Some(upkeep) = &mut facts.upkeep {
         upkeep.staged = staged;
     }
+    if may_be_in_foreign_try(facts) {
+        facts.ages.foreign_try = timers::age(process, &facts.machine, Timer::ForeignTry, None);
+    } else {
+        timers::stop(process, &facts.machine, Timer::ForeignTry);
+    }
     if may_miss_try(facts)
         && let Some(live) = live_machine_in_try(process, facts).await?
     {
@@ -102,7 +107,11 @@ pub async fn add_upkeep<R: Reader>(
     facts.objects.edits_end_in = process
         .edits_end_in(cluster_of(&facts.machine), process.instant())
         .or(has_unreported_secret_edit.then_some(process.settings().watch));
-    others::refresh(process, facts, &Live::default());
+    others::refresh(process, facts);
+    let earlier = earlier_dry_run(facts, process.settings());
+    if let Some(upkeep) = &mut facts.upkeep {
+        upkeep.dry_run = earlier;
+    }
     if !needs_dry_run(facts, process.settings()) {
         return Ok(());
     }
@@ -146,8 +155,9 @@ fn none_if_forbidden(read: Result<Option<String>, Unread>) -> Result<Option<Stri
 /// request acts on it. The remembered wait must not delay such a machine.
 fn remembered_comparison(process: &impl Process, facts: &Facts, state: &str) -> Option<Comparison> {
     let machine = &facts.machine;
-    // Only a render shows whether a failed change is corrected.
-    if ChangeState::of(machine).is_judged() {
+    // Only a render shows whether a failed change is corrected, and which parts a boot has proven.
+    let last = LastChange::of(machine);
+    if last.state().is_judged() || last.was_staged() {
         return None;
     }
     let (converged, waits) = process

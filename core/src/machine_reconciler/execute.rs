@@ -1,10 +1,10 @@
 //! Carries out the plan for a machine, unless the stores show that it is outdated.
 
-use super::apply;
-use super::others::{self, Live};
+use super::others;
 use super::process::{Process, cluster_of};
 use super::report::report;
 use super::writer::Writer;
+use super::{apply, withdraw};
 use crate::Next;
 use crate::common::status::spec_changed;
 use crate::machines::{Facts, Plan, is_held_by_gate};
@@ -18,13 +18,12 @@ pub async fn carry_out<W: Writer>(
     plan: Plan<W::Maintenance, W::Running>,
 ) -> anyhow::Result<Next> {
     let is_outdated = match &plan {
-        Plan::Apply(_) => is_outdated(process, facts, &Live::default()),
+        Plan::Apply(_) => is_outdated(process, facts),
         // No rollout orders a first configuration, and it records no parts that others could see.
         Plan::Configure(_) => {
-            let live = Live::read(process, &facts.machine, None).await?;
-            is_outdated(process, facts, &live)
-                || others::has_unrecorded_trial(process, &facts.machine)
+            others::catch_up(process, &facts.machine).await? || is_outdated(process, facts)
         }
+        Plan::Withdraw(_) => is_edited(process, facts),
         Plan::Report(_) | Plan::Bootstrap(_) | Plan::Confirm(_) => false,
     };
     if is_outdated {
@@ -38,26 +37,31 @@ pub async fn carry_out<W: Writer>(
         Plan::Report(plan) => report(process, facts, *plan).await,
         Plan::Configure(plan) => process.configure(facts, *plan).await,
         Plan::Bootstrap(plan) => process.bootstrap(facts, *plan).await,
-        Plan::Apply(_) if is_upgrading(process, facts) => Ok(Next::After(process.settings().watch)),
+        Plan::Apply(_) | Plan::Withdraw(_) if is_upgrading(process, facts) => {
+            Ok(Next::After(process.settings().watch))
+        }
         Plan::Apply(plan) => Box::pin(apply::apply(process, facts, *plan)).await,
+        Plan::Withdraw(plan) => Box::pin(withdraw::withdraw(process, facts, *plan)).await,
         Plan::Confirm(plan) => Box::pin(apply::confirm(process, facts, *plan)).await,
     }
 }
 
-/// Whether the decision became outdated while the machine was read. That happens if the machine or
-/// its cluster was edited or deleted, for example to pause it, or if another machine has begun to
-/// test the same change, or has failed with it. Refreshes `facts.others` for the latter check.
-fn is_outdated(process: &impl Process, facts: &mut Facts, live: &Live) -> bool {
-    others::refresh(process, facts, live);
+/// Whether the decision became outdated while the machine was read. That happens after an edit, or if
+/// another machine has claimed the same change, or has failed with it. Refreshes `facts.others`.
+fn is_outdated(process: &impl Process, facts: &mut Facts) -> bool {
+    others::refresh(process, facts);
+    is_edited(process, facts) || is_held_by_gate(facts, process.settings())
+}
+
+/// Whether the machine or its cluster was edited or deleted, for example to pause it.
+fn is_edited(process: &impl Process, facts: &Facts) -> bool {
     let machine = process.machine(&facts.machine.name_any());
     let cluster = process.cluster(cluster_of(&facts.machine));
     let (Some(machine), Some(cluster), Ok(cluster_before)) = (machine, cluster, &facts.cluster)
     else {
         return true;
     };
-    spec_changed(&facts.machine, machine.object())
-        || spec_changed(cluster_before, cluster.object())
-        || is_held_by_gate(facts, process.settings())
+    spec_changed(&facts.machine, machine.object()) || spec_changed(cluster_before, cluster.object())
 }
 
 /// Whether an upgrade has begun since the machine was read. The planned configuration was rendered

@@ -3,7 +3,7 @@
 
 use super::compare::add_upkeep;
 use super::memory::Timer;
-use super::others::{self, Live};
+use super::others;
 use super::process::{Process, cluster_of, uid};
 use super::reader::{ReadOn, Reader};
 use super::turns::with_rollout;
@@ -54,7 +54,7 @@ pub async fn facts<R: Reader>(
     }
     add_trial_and_ages(process, &mut facts);
     if lacks_configuration(machine, &facts.reading) {
-        others::refresh(process, &mut facts, &Live::default());
+        others::refresh(process, &mut facts);
         match process.render_first(&cluster, &facts).await {
             Ok(first) => {
                 facts.objects.keys = Some(first.keys);

@@ -3,12 +3,13 @@
 
 use crate::common::digest::{Digest, digest};
 use crate::common::memory::Memory;
-use crate::machines::{Rollout, RunningConfiguration, Servers, Turn};
+use crate::machines::change::proofs::Proofs;
+use crate::machines::{Rollout, RunningConfiguration, Servers, Stored, Turn};
 use ichor_crds::TalosMachineStatus;
 use k8s_openapi::jiff::Timestamp;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Mutex, OnceLock};
+use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 /// Time between two readings of a machine's Node if neither its spec nor its boot has changed.
@@ -33,8 +34,19 @@ pub struct SharedMemory {
     /// The current epoch. A new epoch begins with each event after which any machine may need a
     /// change, such as the edit of a patch.
     epoch: AtomicU32,
-    /// When the first reconcile began.
-    began: OnceLock<Instant>,
+    /// The ledger of each cluster, by cluster name.
+    ledgers: Mutex<HashMap<String, Ledger>>,
+}
+
+/// What the gate knows about a cluster beyond the store [one-test-at-a-time].
+#[derive(Debug, Default)]
+pub(super) struct Ledger {
+    /// The machines whose last record the store may lack, by name.
+    pub recorded: BTreeMap<String, Stored>,
+    /// Whether this process has read the records of the previous leader from the API server.
+    pub has_caught_up: bool,
+    /// The parts that have worked on a machine.
+    pub proofs: Proofs,
 }
 
 impl Default for SharedMemory {
@@ -43,7 +55,7 @@ impl Default for SharedMemory {
             machines: Memory::default(),
             rollouts: Mutex::default(),
             epoch: AtomicU32::new(1),
-            began: OnceLock::new(),
+            ledgers: Mutex::default(),
         }
     }
 }
@@ -54,15 +66,16 @@ impl SharedMemory {
         self.epoch.fetch_add(1, Ordering::SeqCst);
     }
 
-    /// Notes the start of a reconcile.
-    pub(super) fn note_start(&self, now: Instant) {
-        self.began.get_or_init(|| now);
+    /// Returns the parts that have worked on a machine of a cluster.
+    pub fn proofs(&self, cluster: &str) -> Proofs {
+        self.with_ledger(cluster, |ledger| ledger.proofs.clone())
     }
 
-    /// Returns for how long this process has reconciled machines.
-    pub fn age(&self, now: Instant) -> Duration {
-        let began = self.began.get().copied().unwrap_or(now);
-        now.saturating_duration_since(began)
+    /// Calls `action` with the locked ledger of a cluster.
+    pub(super) fn with_ledger<T>(&self, cluster: &str, action: impl FnOnce(&mut Ledger) -> T) -> T {
+        // Nothing panics while the map is locked.
+        let mut ledgers = self.ledgers.lock().unwrap_or_else(PoisonError::into_inner);
+        action(ledgers.entry(cluster.to_owned()).or_default())
     }
 
     pub(super) fn epoch(&self) -> u32 {
@@ -106,6 +119,8 @@ pub enum Timer {
     Discovery,
     /// Runs while a declared volume does not work.
     Volumes,
+    /// Runs while a person may be trying a configuration on a machine with a staged change.
+    ForeignTry,
     /// Runs while the machine responds but is not healthy. This variant must stay last, because it
     /// determines the length of `Remembered::timers`.
     Unhealthy,
@@ -143,7 +158,7 @@ impl Converged {
         let Some(status) = status else {
             return false;
         };
-        let may_have_staged = status.reboot.is_some();
+        let may_have_staged = status.reboot.is_some() || status.staged.is_some();
         let was_applied_or_matched = status.applied_at.is_some() || status.matched_at.is_some();
         // `configHash` may still be the hash of an edit that was reverted.
         let has_stale_hash = status.config_hash != status.applied_hash;
@@ -304,6 +319,6 @@ mod tests {
 
     #[test]
     fn a_machine_needs_little_memory() {
-        assert!(size_of::<Remembered>() <= 264);
+        assert!(size_of::<Remembered>() <= 272);
     }
 }

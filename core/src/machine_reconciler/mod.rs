@@ -17,6 +17,7 @@ mod servers;
 mod stored;
 mod timers;
 mod turns;
+mod withdraw;
 mod writer;
 
 pub use memory::{NodeReading, SharedMemory, Timer};
@@ -35,7 +36,7 @@ const UNDECIDED: u32 = 0;
 
 /// Reconciles a machine, and returns when to reconcile it next.
 pub async fn reconcile(process: &impl Writer, machine: &TalosMachine) -> anyhow::Result<Next> {
-    process.memory().note_start(process.instant());
+    others::release(process, machine).await;
     let epoch_at_start = process.memory().epoch();
     // An epoch is the time between two edits that may change any machine, such as edits of a patch.
     // Control planes wait until the workers have decided in the current epoch (see `turns`). If
@@ -45,6 +46,16 @@ pub async fn reconcile(process: &impl Writer, machine: &TalosMachine) -> anyhow:
     let mut wants_turn = false;
     let next = async {
         let (mut facts, connection) = Box::pin(gather::facts(process, machine)).await?;
+        if facts
+            .machine
+            .status
+            .iter()
+            .any(|status| status.unproven_change.is_some())
+        {
+            process.memory().with_ledger(cluster_of(machine), |ledger| {
+                ledger.proofs.note_reading(&facts, process.settings());
+            });
+        }
         let plan = decide(&facts, connection, process.settings());
         if facts.objects.edits_end_in.is_none() {
             decision_epoch = epoch_at_start;
@@ -60,6 +71,9 @@ pub async fn reconcile(process: &impl Writer, machine: &TalosMachine) -> anyhow:
 /// Forgets a deleted machine, so that no other machine waits for it.
 pub fn forget(process: &impl Process, machine: &TalosMachine) {
     process.memory().machines.forget(uid(machine));
+    process.memory().with_ledger(cluster_of(machine), |ledger| {
+        ledger.recorded.remove(&machine.name_any());
+    });
     turns::with_rollout(process, machine, |rollout| {
         rollout.forget(&machine.name_any());
     });

@@ -1,127 +1,128 @@
 //! Collects the changes of other machines that the gate needs: those that have failed, and those
-//! that are being tested [one-test-at-a-time].
+//! that are claimed [one-test-at-a-time].
+//!
+//! Only one process sends configurations. It notes each record in its [`Ledger`] before it stores the
+//! record, so the gate knows every claim although the store may lag.
 
+use super::memory::Ledger;
 use super::process::{Process, cluster_of};
 use super::reader::Reader;
 use super::turns::with_rollout;
-use crate::last_change::trial_record;
-use crate::machines::change::gate::{is_unsettled, needs_tests};
-use crate::machines::testing::OpenTest;
-use crate::machines::{Facts, Stored};
-use crate::operations::boots::{open_tests, rebooting};
-use crate::operations::is_over;
-use ichor_crds::{TalosMachine, TalosOperation};
+use crate::machines::change::claims::claims;
+use crate::machines::change::gate::{concerns_others, is_unsettled, needs_claims};
+use crate::machines::{Facts, is_held_by_gate};
+use ichor_crds::{TalosMachine, TalosMachineStatus};
 use kube::ResourceExt as _;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// What was read from the API server, and so takes precedence over the stores.
-#[derive(Default)]
-pub struct Live {
-    /// The unfinished operations of the cluster, if they were read.
-    operations: Option<Vec<TalosOperation>>,
-    /// The machines that operations are rebooting.
-    machines: Vec<Stored>,
+/// Sets `facts.others.unsettled` to what is known now. If the machine lacks a configuration, this also
+/// sets `facts.others.claims`.
+pub fn refresh(process: &impl Process, facts: &mut Facts) {
+    let cluster = cluster_of(&facts.machine).to_owned();
+    process
+        .memory()
+        .with_ledger(&cluster, |ledger| refresh_from(ledger, process, facts));
 }
 
-impl Live {
-    /// Reads the machines that operations are rebooting, because the store may lack what they have
-    /// staged. Without `operations`, those of the store are used.
-    pub async fn read(
-        process: &impl Reader,
-        machine: &TalosMachine,
-        operations: Option<Vec<TalosOperation>>,
-    ) -> anyhow::Result<Self> {
-        let mut live = Self {
-            operations,
-            machines: Vec::new(),
-        };
-        let names: Vec<String> = live.with_operations(process, machine, |operations| {
-            rebooting(operations)
-                .map(|entry| entry.name.clone())
-                .collect()
-        });
-        for name in names {
-            live.machines
-                .extend(process.live_machine(&name).await?.map(Arc::new));
-        }
-        Ok(live)
-    }
-
-    /// Calls `action` with the operations of the machine's cluster.
-    fn with_operations<T>(
-        &self,
-        process: &impl Process,
-        machine: &TalosMachine,
-        action: impl FnOnce(&[&TalosOperation]) -> T,
-    ) -> T {
-        let stored = process.operations();
-        let operations: Vec<&TalosOperation> = stored
-            .iter()
-            .map(|operation| operation.object())
-            .filter(|operation| operation.spec.cluster_ref.name == cluster_of(machine))
-            .filter(|operation| self.operations.is_none() || is_over(operation))
-            .chain(self.operations.iter().flatten())
-            .collect();
-        action(&operations)
-    }
-}
-
-/// Sets `facts.others.unsettled` to what the store has now. If the machine is about to get a
-/// configuration, this also sets `facts.others.tests`.
-pub fn refresh(process: &impl Process, facts: &mut Facts, live: &Live) {
+fn refresh_from(ledger: &Ledger, process: &impl Process, facts: &mut Facts) {
+    // It is not known which version of a machine is newer, so both count.
     let mut others = process.concerning_others(cluster_of(&facts.machine));
+    others.extend(ledger.recorded.values().cloned());
     others
         .retain(|other| other.is_approved() && other.metadata.name != facts.machine.metadata.name);
-    if needs_tests(facts) {
-        facts.others.tests = tests(process, &facts.machine, &others, live);
+    if needs_claims(facts)
+        && let Ok(cluster) = &facts.cluster
+    {
+        let machines = others.iter().map(|other| other.object());
+        let limits = process.settings().claim_limits();
+        facts.others.claims = claims(machines, cluster, process.now(), limits)
+            .iter()
+            .filter_map(|claim| claim.against(facts.machine.spec.role, &ledger.proofs))
+            .collect();
     }
     others.retain(|other| is_unsettled(other));
     facts.others.unsettled = others;
 }
 
-/// Returns what the `indexed` machines are testing, and those that operations reboot.
-fn tests(
+/// Asks the gate for the last time. If it lets the update pass, other machines know the `record` from
+/// now on. Returns whether it does.
+pub fn claim(
     process: &impl Process,
-    machine: &TalosMachine,
-    indexed: &[Stored],
-    live: &Live,
-) -> Vec<OpenTest> {
-    live.with_operations(process, machine, |operations| {
-        let rebooted = rebooting(operations).filter_map(|entry| process.machine(&entry.name));
-        // A later entry replaces an earlier one of the same name.
-        let mut others: BTreeMap<String, Stored> = indexed
-            .iter()
-            .cloned()
-            .chain(rebooted)
-            .chain(live.machines.iter().cloned())
-            .map(|other| (other.name_any(), other))
-            .collect();
-        others.remove(&machine.name_any());
-        let objects = others.values().map(|other| other.object());
-        let limits = process.settings().test_limits();
-        let age = process.memory().age(process.instant());
-        open_tests(
-            objects,
-            operations,
-            process.now(),
-            limits.after_leading_for(age),
-        )
+    facts: &mut Facts,
+    record: Option<&TalosMachineStatus>,
+) -> bool {
+    let cluster = cluster_of(&facts.machine).to_owned();
+    process.memory().with_ledger(&cluster, |ledger| {
+        refresh_from(ledger, process, facts);
+        if is_held_by_gate(facts, process.settings()) {
+            return false;
+        }
+        if let Some(update) = facts.update() {
+            ledger.proofs.note_update(update);
+        }
+        if let Some(record) = record {
+            let recorded = TalosMachine {
+                status: Some(record.clone()),
+                ..facts.machine.clone()
+            };
+            if concerns_others(&recorded) {
+                ledger
+                    .recorded
+                    .insert(recorded.name_any(), Arc::new(recorded.into()));
+            }
+        }
+        true
     })
 }
 
-/// Whether another machine has its turn for a new change, and the store does not show that yet.
-pub fn has_unrecorded_trial(process: &impl Process, machine: &TalosMachine) -> bool {
-    let turns: Vec<(String, String)> = with_rollout(process, machine, |rollout| {
-        rollout
-            .turns_alone()
-            .filter(|turn| turn.machine != machine.name_any())
-            .map(|turn| (turn.machine.clone(), turn.change.clone()))
-            .collect()
+/// Removes a machine from the ledger once the store shows what the API server has. Only the reconcile of
+/// that machine may call this, because it must have no record on its way.
+pub async fn release(process: &impl Reader, machine: &TalosMachine) {
+    let (cluster, name) = (cluster_of(machine), machine.name_any());
+    let memory = process.memory();
+    if !memory.with_ledger(cluster, |ledger| ledger.recorded.contains_key(&name)) {
+        return;
+    }
+    let Ok(live) = process.live_machine(&name).await else {
+        return;
+    };
+    let unseen = live.filter(|live| concerns_others(live) && !is_in_store(process, live));
+    memory.with_ledger(cluster, |ledger| match unseen {
+        Some(live) => ledger.recorded.insert(name, Arc::new(live)),
+        None => ledger.recorded.remove(&name),
     });
-    turns.iter().any(|(name, change)| {
-        process.machine(name).is_some_and(|other| {
-            trial_record(&other).and_then(|trial| trial.change.as_ref()) != Some(change)
-        })
-    })
+}
+
+/// Reads the last records of the previous leader, before this process first sends a configuration to
+/// the cluster of `machine`. Returns whether the store has lacked one.
+pub async fn catch_up(process: &impl Reader, machine: &TalosMachine) -> anyhow::Result<bool> {
+    let cluster = cluster_of(machine);
+    let memory = process.memory();
+    if memory.with_ledger(cluster, |ledger| ledger.has_caught_up) {
+        return Ok(false);
+    }
+    let mut unseen = process.live_concerning_others(cluster).await?;
+    unseen.retain(|live| !is_in_store(process, live));
+    with_rollout(process, machine, |rollout| {
+        for live in &unseen {
+            rollout.resume(live, process.now(), process.instant());
+        }
+    });
+    memory.with_ledger(cluster, |ledger| {
+        for live in &unseen {
+            let recorded = ledger.recorded.entry(live.name_any());
+            recorded.or_insert_with(|| Arc::clone(live));
+        }
+        ledger.has_caught_up = true;
+    });
+    for live in &unseen {
+        process.wake(live.name_any());
+    }
+    Ok(!unseen.is_empty())
+}
+
+fn is_in_store(process: &impl Process, live: &TalosMachine) -> bool {
+    process
+        .machine(&live.name_any())
+        .is_some_and(|stored| stored.status == live.status)
 }

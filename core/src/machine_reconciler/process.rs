@@ -39,7 +39,7 @@ pub trait Process: Sync {
     /// Returns the control planes of a cluster.
     fn control_planes(&self, cluster: &str) -> Vec<Stored>;
 
-    /// Returns the machines of a cluster whose change has failed or is being tested. The gate checks
+    /// Returns the machines of a cluster whose change has failed or is claimed. The gate checks
     /// every other change against them.
     fn concerning_others(&self, cluster: &str) -> Vec<Stored>;
 

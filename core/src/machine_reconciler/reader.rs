@@ -8,7 +8,7 @@ use crate::config::links::{Links, Network};
 use crate::last_change::Content;
 use crate::machines::{
     Comparison, Connection, ControllerLog, DryRun, Evidence, Facts, FirstRender, Leader, Reading,
-    Servers,
+    Servers, Stored,
 };
 use crate::talos::calls::ReadFailure;
 use crate::talos::controllers::Subnets;
@@ -163,6 +163,9 @@ pub trait Reader: Process {
 
     /// Reads a machine from the API server.
     async fn live_machine(&self, name: &str) -> anyhow::Result<Option<Parsed<TalosMachine>>>;
+
+    /// Reads from the API server the machines that [`Process::concerning_others`] takes from the store.
+    async fn live_concerning_others(&self, cluster: &str) -> anyhow::Result<Vec<Stored>>;
 
     /// Reads a cluster from the API server.
     async fn live_cluster(&self, name: &str) -> anyhow::Result<Option<Parsed<TalosCluster>>>;

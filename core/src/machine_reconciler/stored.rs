@@ -1,7 +1,7 @@
 //! Collects what the stores know about a machine.
 
 use super::memory::Timer;
-use super::others::{self, Live};
+use super::others;
 use super::process::{Process, cluster_of};
 use super::timers::{age, run_try_timer};
 use crate::MachineExt as _;
@@ -11,12 +11,14 @@ use crate::machines::{
     reboot_since,
 };
 use crate::operations::acting::{
-    actor, entry_with_stop, expects_return, joins_as_replacement, last_power_off, waits_before_boot,
+    actor, entry_with_stop, expects_return, is_reboot, joins_as_replacement, last_power_off,
+    reboot_request,
 };
 use crate::operations::awaits_endpoint;
 use crate::operations::beside::operation_on;
 use crate::operations::reboot_policy::{self, RebootProgress};
-use crate::talos::calls::{Cause, Method, ReadFailure};
+use crate::operations::steps::Step;
+use crate::talos::calls::{Cause, ReadFailure};
 use ichor_crds::TalosMachine;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
@@ -63,8 +65,10 @@ pub fn facts(process: &impl Process, machine: &TalosMachine) -> Facts {
             .any(|actor| expects_return(actor, operations())),
         was_told_to_stop: stop.is_some(),
         rebooted_on: stop
-            .filter(|entry| entry.recorded_request.as_deref() == Some(Method::Reboot.name()))
+            .filter(|entry| Step::Reboot.was_requested(entry))
             .and_then(|entry| entry.boot_id.clone()),
+        is_reboot: actor.iter().any(|actor| is_reboot(actor, operations())),
+        reboot: reboot_request(machine, operations().map(|operation| &**operation)),
         actor,
         was_powered_off: power_off.is_some(),
         power_off_began_at: power_off.and_then(|entry| Some(entry.started_at.as_ref()?.0)),
@@ -72,7 +76,6 @@ pub fn facts(process: &impl Process, machine: &TalosMachine) -> Facts {
         replaces: joins_as_replacement(machine, operations()),
         restore_awaits_endpoint: operations()
             .any(|operation| awaits_endpoint(operation) == Some(&name)),
-        waits_before_boot: operations().any(|operation| waits_before_boot(operation, machine)),
         operation_beside: operation_on(&control_planes, operations().map(|operation| &**operation)),
     };
     let mut facts = Facts {
@@ -98,7 +101,7 @@ pub fn facts(process: &impl Process, machine: &TalosMachine) -> Facts {
         trial: Trial::default(),
         ages,
     };
-    others::refresh(process, &mut facts, &Live::default());
+    others::refresh(process, &mut facts);
     facts
 }
 

@@ -46,7 +46,8 @@ pub trait Writer: Reader {
     /// Applies, tries or stages the configuration of a plan.
     async fn send(&self, plan: &ApplyPlan<Self::Running>) -> Response;
 
-    /// Makes the configuration with this hash permanent, if the machine still runs it.
+    /// Makes the configuration with this hash permanent, if the machine still runs it. That also replaces
+    /// a staged configuration.
     async fn confirm(&self, connection: &Self::Running, hash: &str) -> Answer;
 
     /// Waits until the process has renewed its lease once more.

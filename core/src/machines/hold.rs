@@ -22,6 +22,19 @@ pub struct Hold {
     pub next: Next,
     /// The changes that a person must accept.
     pub awaits: Vec<RiskyChange>,
+    /// Whether a reboot should wait for the end of the hold.
+    pub outlook: Outlook,
+}
+
+/// Whether a hold ends without a person [send-with-reboot].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Outlook {
+    /// It ends, or turns into a lasting one, within a known time.
+    EndsByItself,
+    /// It usually ends within seconds, but may last.
+    MayEnd,
+    /// It lasts until a person acts.
+    Lasts,
 }
 
 impl Hold {
@@ -33,6 +46,7 @@ impl Hold {
             needs_person: false,
             next: Next::After(again),
             awaits: Vec::new(),
+            outlook: Outlook::MayEnd,
         }
     }
 
@@ -44,7 +58,14 @@ impl Hold {
             needs_person: true,
             next: Next::OnEvent,
             awaits: Vec::new(),
+            outlook: Outlook::Lasts,
         }
+    }
+
+    /// Replaces the outlook.
+    #[must_use]
+    pub fn with_outlook(self, outlook: Outlook) -> Self {
+        Self { outlook, ..self }
     }
 
     /// Appends the message of another hold. The reason is kept, because others must not rely on a machine that is not running.

@@ -1,6 +1,6 @@
 //! The rules that apply only to the cluster in which Ichor itself runs.
 
-use super::hold::{Hold, set_condition};
+use super::hold::{Hold, Outlook, set_condition};
 use super::{Facts, Reading};
 use crate::MachineExt as _;
 use crate::talos::calls::Cause;
@@ -42,6 +42,7 @@ pub(super) fn manual_repair_hold(facts: &Facts, again: Duration) -> Option<Hold>
     let left = facts.leader.spares_repairs_for;
     let text = "the control plane was changed by hand, and Ichor or its API server has just returned. If that was a repair, correct the objects \
                 now, because Ichor undoes it in a few minutes";
-    (facts.machine.is_control_plane() && !left.is_zero())
-        .then(|| Hold::time(reason::NODE_DRIFTED, text, left.min(again)))
+    (facts.machine.is_control_plane() && !left.is_zero()).then(|| {
+        Hold::time(reason::NODE_DRIFTED, text, left.min(again)).with_outlook(Outlook::EndsByItself)
+    })
 }

@@ -18,7 +18,6 @@ pub mod readiness_check;
 mod rules;
 mod status;
 pub mod storages;
-pub mod testing;
 #[cfg(test)]
 mod tests;
 mod upkeep;
@@ -39,7 +38,9 @@ pub(crate) use conditions::derive_conditions;
 pub use facts::comparison::{Comparison, DryRun};
 pub(crate) use facts::comparison::{Outcome, Upkeep};
 pub use facts::groups::FirstRender;
-pub(crate) use facts::groups::{Actor, Ages, Declarations, ExtraChecks, Fetched, Others, Requests};
+pub(crate) use facts::groups::{
+    Actor, Ages, Declarations, ExtraChecks, Fetched, Others, RebootRequest, Requests,
+};
 pub use facts::identity::{describe_new_hardware, has_other_parts, is_same, recognise};
 pub use facts::keys::{control_plane_keys, keys_differ, keys_hash};
 pub(crate) use facts::moved::may_have_moved;
@@ -78,13 +79,20 @@ pub use status::{first_status, notices};
 pub(crate) use upkeep::expected;
 pub use upkeep::{ApplyPlan, may_uncordon, node_settings, report_node_failure};
 pub(crate) use upkeep::{
-    ConfirmPlan, Intent, Rank, Rollout, Turn, converged, holds_endpoint, is_held_by_gate,
-    needs_addresses, needs_comparison, needs_dry_run, needs_staged, report_gate, report_operation,
-    report_refusal, report_turn, report_wait,
+    ConfirmPlan, Intent, Rank, Rollout, Turn, WithdrawalPlan, converged, earlier_dry_run,
+    holds_endpoint, is_held_by_gate, may_be_in_foreign_try, needs_addresses, needs_comparison,
+    needs_dry_run, needs_staged, report_operation, report_refusal, report_turn, report_wait,
 };
 
+use change::claims::ClaimLimits;
 use std::time::Duration;
-use testing::TestLimits;
+
+/// Number of settle times in which a trial ends, if it can only pass.
+pub(crate) const SETTLES_PER_TRIAL: u32 = 3;
+
+/// Number of settle times in which the static Pods restart. The API server needs about a minute,
+/// and the other two then wait in a back-off.
+pub(crate) const STATIC_PODS_SETTLES: u32 = 4;
 
 /// The intervals and timeouts of the machine reconciler.
 #[derive(Clone, Copy, Debug, Default)]
@@ -113,9 +121,9 @@ pub struct Settings {
 }
 
 impl Settings {
-    /// Returns the time limits of a test [one-test-at-a-time].
-    pub fn test_limits(&self) -> TestLimits {
-        TestLimits {
+    /// Returns the time limits of a claim [one-test-at-a-time].
+    pub fn claim_limits(&self) -> ClaimLimits {
+        ClaimLimits {
             settle: self.settle,
             overdue: self.overdue,
         }

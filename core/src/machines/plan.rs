@@ -5,7 +5,9 @@ use crate::machines::facts::{Facts, Reading};
 use crate::machines::hold::Hold;
 use crate::machines::joining::record::{BootstrapPlan, ConfigurationPlan};
 use crate::machines::status::report::{Report, report};
-use crate::machines::upkeep::{self, ApplyPlan, Change, ConfirmPlan, confirmation};
+use crate::machines::upkeep::{
+    self, ApplyPlan, Change, ConfirmPlan, WithdrawalPlan, confirmation, delivery,
+};
 use crate::machines::{Comparison, FirstRender, Settings, rules};
 use crate::talos::health::Etcd;
 use ichor_crds::conditions::machine::CURRENT_CONFIG_UNAVAILABLE;
@@ -34,6 +36,8 @@ pub enum Plan<M, C> {
     Apply(Box<ApplyPlan<C>>),
     /// Make the running configuration permanent, then write the status.
     Confirm(Box<ConfirmPlan<C>>),
+    /// Record a withdrawal, then replace the staged configuration with the running one.
+    Withdraw(Box<WithdrawalPlan<C>>),
 }
 
 /// Decides the next action for a machine.
@@ -53,7 +57,9 @@ pub fn decide<M, C>(
         };
     }
     if let Some(hold) = rules::hold(facts, settings) {
-        return Plan::Report(Box::new(report(facts, Some(&hold), false, settings)));
+        let mut report = report(facts, Some(&hold), false, settings);
+        delivery::respond_to_hold(&mut report.status, facts, &hold, settings);
+        return Plan::Report(Box::new(report));
     }
     match (connection, &facts.reading, &facts.objects.first) {
         (
@@ -100,7 +106,7 @@ impl<M, C> From<Change<C>> for Plan<M, C> {
         match change {
             Change::None(report) => Self::Report(report),
             Change::Apply(plan) => Self::Apply(plan),
-            Change::Drop(plan) => Self::Confirm(plan),
+            Change::Withdraw(plan) => Self::Withdraw(plan),
         }
     }
 }

@@ -44,7 +44,7 @@ fn is_at_rest(machine: &Stored) -> bool {
         return false;
     }
     let last = LastChange::of(machine);
-    last.state() == ChangeState::Settled && last.trial.is_none() && last.reboot.is_none()
+    last.state() == ChangeState::Settled && last.trial.is_none() && last.staged.is_none()
 }
 
 /// What a machine has responded.

@@ -364,9 +364,13 @@ fn once_per_boot(facts: &Facts, settings: &Settings) -> Option<Hold> {
 /// `OperationInProgress`: nothing is sent while a request acts on the machine [one-actor-per-machine].
 fn one_actor(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let request = facts.requests.actor.as_ref()?;
-    let needs_bootstrap = facts
-        .running()
-        .is_some_and(|seen| seen.health.etcd == Etcd::Absent);
+    // An etcd that keeps exiting is absent, too. The reboot of that member may await its repair.
+    let may_need_repair =
+        facts.requests.is_reboot && has_joined(&facts.machine) && etcd(facts, settings).is_some();
+    let needs_bootstrap = !may_need_repair
+        && facts
+            .running()
+            .is_some_and(|seen| seen.health.etcd == Etcd::Absent);
     let text = format!("{request} is in progress on the machine");
     (facts.waiting().is_some() || needs_bootstrap)
         .then(|| Hold::time(reason::OPERATION_IN_PROGRESS, text, settings.recheck))

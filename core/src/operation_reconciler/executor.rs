@@ -1,6 +1,7 @@
 //! The [`Executor`] trait: the reads, writes and calls of an operation's reconcile.
 
 use crate::Recorded;
+use crate::machines::change::proofs::Proofs;
 use crate::operations::steps::{Progress, StepError, Task, Wait};
 use crate::operations::{Halt, OperationFacts, Report, Settings};
 use crate::talos::calls::{Answer, Order};
@@ -21,6 +22,9 @@ pub trait Executor: Sync {
 
     /// Reads the wall clock.
     fn now(&self) -> Timestamp;
+
+    /// Returns the parts of changes that have worked on a machine of the operation's cluster.
+    fn proofs(&self, facts: &OperationFacts) -> Proofs;
 
     /// Returns what a rollout must wait for before it starts these tasks: a maintenance window, a
     /// health check, an API server, or an older rollout.

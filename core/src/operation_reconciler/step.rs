@@ -4,6 +4,7 @@ use super::{Executor, record_and_send};
 use crate::operations::beside::{awaited_change, pending_control_plane_task};
 use crate::operations::preflight::needs_preflight;
 use crate::operations::steps::{Lock, Progress, Task, pull};
+use crate::operations::unproven::without_shared_parts;
 use crate::operations::{
     Halt, Kind, OperationFacts, Plan, Report, Request, Start, Turn, conclude, halted, next,
 };
@@ -17,8 +18,9 @@ pub(super) async fn step<E: Executor>(
     let tasks = match next(facts, settings) {
         Turn::Report(report) => return Ok(*report),
         Turn::Continue(tasks) => {
-            let (mut new, mut begun): (Vec<_>, Vec<_>) =
-                tasks.into_iter().partition(needs_preflight);
+            let (mut new, mut begun): (Vec<_>, Vec<_>) = tasks
+                .into_iter()
+                .partition(|task| needs_preflight(&facts.operation, task));
             match executor.preflight(facts, &new).await {
                 Some(report) if begun.is_empty() || new.is_empty() => return Ok(report),
                 // The preflight blocks the new machines, so finish those that have begun first.
@@ -28,10 +30,13 @@ pub(super) async fn step<E: Executor>(
             begun
         }
         Turn::Start(tasks) if installs_cilium(facts) => tasks,
-        Turn::Start(tasks) => match check_before_batch(executor, facts, &tasks).await? {
-            Some(report) => return Ok(report),
-            None => tasks,
-        },
+        Turn::Start(tasks) => {
+            let tasks = without_shared_parts(tasks, &executor.proofs(facts));
+            if let Some(report) = check_before_batch(executor, facts, &tasks).await? {
+                return Ok(report);
+            }
+            tasks
+        }
     };
     // Another control plane may have yet to prove a change [one-control-plane-at-a-time].
     if let Some(task) = pending_control_plane_task(&facts.operation, &tasks) {

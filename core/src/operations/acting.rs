@@ -4,14 +4,17 @@ use super::conflicts::{awaits_endpoint, holds_configurations, is_over, may_act_o
 use super::kinds::{Kind, NodeAction, Request};
 use super::reboot_policy::is_policy_reboot;
 use crate::common::accessors::waiting_reason;
-use crate::last_change::{staged_hash, trial_record};
-use crate::machines::Actor;
+use crate::last_change::trial_record;
+use crate::machines::change::claims::affects_claim;
+use crate::machines::{Actor, RebootRequest};
+use crate::operations::steps::Step;
 use crate::reclaim::CompetingReclaim;
 use crate::talos::calls::Method;
 use crate::{MachineExt as _, OperationExt as _, Parsed};
 use ichor_crds::conditions::machine::CHANGE_PENDING;
 use ichor_crds::{
-    MachineOperationPhase, MachineOperationStatus, MachineReclaim, TalosMachine, TalosOperation,
+    DeliveryRequest, MachineOperationPhase, MachineOperationStatus, MachineReclaim, TalosMachine,
+    TalosOperation, is_copied,
 };
 use kube::ResourceExt;
 
@@ -50,7 +53,6 @@ pub fn actor<'a>(
     let acting = operations.into_iter().filter(|operation| {
         cluster == Some(&operation.spec.cluster_ref)
             && !awaits_trial(operation, machine)
-            && !waits_before_boot(operation, machine)
             && match awaits_endpoint(operation) {
                 // A restore that waits for the endpoint releases only the restored machine, so that
                 // a configuration change can repair its VIP.
@@ -75,19 +77,79 @@ fn awaits_trial(operation: &TalosOperation, machine: &TalosMachine) -> bool {
         && trial_record(machine).is_some()
 }
 
-/// Whether a rollout has begun to work on a machine, and waits before it boots the staged change
-/// [one-test-at-a-time]. It leaves the machine open for a revert, too. The reboot policy does not need
-/// that, because it skips a machine whose objects have changed.
-pub(crate) fn waits_before_boot(operation: &TalosOperation, machine: &TalosMachine) -> bool {
-    waiting_reason(operation) == Some(CHANGE_PENDING)
-        && Kind::of(&operation.spec).is_rollout()
-        && !is_policy_reboot(operation)
-        && staged_hash(machine).is_some()
-        && operation.entries().iter().any(|entry| {
-            machine.metadata.name.as_ref() == Some(&entry.name)
-                && entry.phase == MachineOperationPhase::InProgress
-                && entry.recorded_at.is_none()
-        })
+/// Whether `actor` reboots its machines, which must come back. A shutdown and a restore do not count.
+pub(crate) fn is_reboot<'a>(
+    actor: &Actor,
+    operations: impl IntoIterator<Item = &'a Parsed<TalosOperation>>,
+) -> bool {
+    let Actor::Operation(name) = actor else {
+        return false;
+    };
+    operations.into_iter().any(|operation| {
+        operation.metadata.name.as_ref() == Some(name) && reboots_machines(operation)
+    })
+}
+
+fn reboots_machines(operation: &TalosOperation) -> bool {
+    matches!(
+        Request::of(&operation.spec),
+        Request::Node(NodeAction::Reboot, _) | Request::RollingReboot(_) | Request::TalosUpgrade(_)
+    )
+}
+
+/// Returns what an operation has stored just before the reboot of a machine [send-with-reboot].
+pub(crate) fn reboot_request<'a>(
+    machine: &TalosMachine,
+    operations: impl IntoIterator<Item = &'a TalosOperation>,
+) -> RebootRequest {
+    let mut request = RebootRequest::default();
+    let active = operations.into_iter().filter(|operation| {
+        machine.spec.cluster_ref.as_ref() == Some(&operation.spec.cluster_ref)
+            && !is_over(operation)
+            && !is_copied(*operation)
+            && operation.failure_reason().is_none()
+    });
+    for operation in active {
+        let Some(entry) = operation.entries().iter().find(|entry| {
+            entry.phase == MachineOperationPhase::InProgress
+                && entry.failed.is_none()
+                && machine.metadata.name.as_ref() == Some(&entry.name)
+        }) else {
+            continue;
+        };
+        if entry.recorded_at.is_some() && Step::Reboot.was_requested(entry) {
+            request.recorded_on.clone_from(&entry.boot_id);
+        }
+        // A finalizer of another program may keep a deleted operation, which no longer writes its status.
+        if entry.delivery_request.is_some() && operation.metadata.deletion_timestamp.is_none() {
+            request.delivery.clone_from(&entry.delivery_request);
+        }
+    }
+    request
+}
+
+/// Returns the names of the machines whose pending change an operation asks for.
+pub fn awaited_deliveries(operation: &TalosOperation) -> Vec<String> {
+    let entries = operation.entries().iter();
+    entries
+        .filter(|entry| entry.delivery_request.is_some())
+        .map(|entry| entry.name.clone())
+        .collect()
+}
+
+/// Whether an update of a TalosOperation, from `before` to `now`, makes or ends such a request.
+pub fn affects_deliveries(before: &TalosOperation, now: &TalosOperation) -> bool {
+    fn requests(operation: &TalosOperation) -> impl Iterator<Item = &DeliveryRequest> {
+        let entries = operation.entries().iter();
+        entries.filter_map(|entry| entry.delivery_request.as_ref())
+    }
+    !requests(before).eq(requests(now))
+}
+
+/// Whether an update of a TalosMachine, from `before` to `now`, may let a reboot go on.
+pub fn affects_reboots(before: &TalosMachine, now: &TalosMachine) -> bool {
+    let response = |machine: &TalosMachine| machine.status.as_ref()?.delivery.clone();
+    response(before) != response(now) || affects_claim(before, now)
 }
 
 /// Returns the entry of a machine in the status of `actor`, if `actor` has recorded a call that stops

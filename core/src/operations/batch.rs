@@ -12,7 +12,10 @@ use super::{Halt, OperationFacts, Report, Settings, worker_first};
 use crate::cluster::drain;
 use crate::common::text::{hash, listed};
 use crate::config::image::Registration;
-use crate::operations::steps::{Step, Task, Terms, UpgradeGoal};
+use crate::last_change::{
+    has_deliverable_change, pending_blocker, pending_change_id, reboot_record,
+};
+use crate::operations::steps::{PolicyReboot, Step, Task, Terms, UpgradeGoal, delivery};
 use crate::{MachineExt as _, Next, OperationExt as _};
 use ichor_crds::MachineOperationPhase::{Completed, Held, InProgress, Pending};
 use ichor_crds::{EarlyEnd, MachineOperationStatus, TalosCluster, TalosOperation};
@@ -45,7 +48,7 @@ impl From<Report> for Turn {
 pub fn machines_to_read(operation: &TalosOperation) -> Option<Vec<String>> {
     if checks_all_schematics(operation)
         || replans(operation)
-        || worker_first::has_pending_leading_worker(operation)
+        || worker_first::may_reorder(operation)
     {
         return None;
     }
@@ -243,9 +246,10 @@ fn select_tasks(
 
 /// Whether a rolling reboot has skipped this machine, and still has to uncordon it.
 fn only_uncordons(facts: &OperationFacts, entry: &MachineOperationStatus) -> bool {
-    let skips_machines =
-        is_policy_reboot(&facts.operation) || worker_first::is_given_up(&facts.operation);
-    skips_machines && reboot_policy::is_uncordoning(entry)
+    matches!(
+        Request::of(&facts.operation.spec),
+        Request::RollingReboot(_)
+    ) && reboot_policy::is_uncordoning(entry)
 }
 
 /// Ends an automatic upgrade to a version that the spec of its cluster no longer has.
@@ -398,8 +402,18 @@ fn task(
     let is_reverted = matches!(request, Request::TalosUpgrade(_)) && is_unwanted(facts);
     let reverted =
         is_reverted.then(|| "the TalosCluster no longer asks for this version".to_owned());
+    let is_before_drain = entry.phase == Pending;
+    let is_deliverable = has_deliverable_change(machine);
+    if is_before_drain && steps.contains(&Step::Reboot) {
+        entry.change = pending_change_id(machine)
+            .filter(|_| is_deliverable)
+            .cloned();
+    }
+    // A change may be blocked only until an earlier machine has rebooted, so the plan still has its machine.
+    let in_vain = (is_before_drain && !is_deliverable && planner.terms().only_required)
+        .then(|| delivery::skip_reason(pending_blocker(machine)));
     if entry.recorded_request.is_none()
-        && let Some(why) = planner.skip_reason(machine).or(reverted)
+        && let Some(why) = planner.skip_reason(machine).or(reverted).or(in_vain)
     {
         entry.step = None;
         entry.message = Some(why);
@@ -418,8 +432,11 @@ fn task(
                 schematics,
             })
         });
-    let staged = is_policy_reboot(&facts.operation)
-        .then(|| reboot_policy::record_staged_change(&mut entry, machine));
+    let policy_reboot = is_policy_reboot(&facts.operation).then(|| PolicyReboot {
+        boot_id: reboot_record(machine).and_then(|reboot| reboot.boot_id.clone()),
+    });
+    let attempt_id = attempt_id(&facts.operation);
+    let version = facts.operation.resource_version().unwrap_or_default();
     let must_settle = worker_first::must_settle(&facts.operation, &entry, machine);
     Ok(Some(Task {
         machine: machine.clone(),
@@ -432,11 +449,12 @@ fn task(
             is_automatic: is_automatic(&facts.operation),
             skips_drain: drain::is_switched_off(cluster),
             confirmed_losses: facts.operation.spec.confirm_data_loss.clone(),
-            attempt_id: attempt_id(&facts.operation),
+            delivery_id: format!("{attempt_id}-{version}"),
+            attempt_id,
             must_settle,
             can_give_way: worker_first::is_leading(&facts.operation),
             upgrade,
-            staged,
+            policy_reboot,
             ..planner.terms()
         },
         limits: settings.limits(),

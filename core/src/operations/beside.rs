@@ -44,9 +44,7 @@ pub(crate) fn operation_on<'a>(
 /// A blocked drain blocks no change either, because the blocking Pod may need that change. That is
 /// safe, too: the end of the drain is stored first, and a later reconcile reads the other
 /// machines before it makes the call.
-pub(super) fn blocking_entries(
-    operation: &TalosOperation,
-) -> impl Iterator<Item = &MachineOperationStatus> {
+fn blocking_entries(operation: &TalosOperation) -> impl Iterator<Item = &MachineOperationStatus> {
     let is_stopped = is_over(operation)
         || is_held(operation)
         || has_blocked_drain(operation)

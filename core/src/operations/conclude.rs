@@ -126,6 +126,7 @@ pub fn conclude<F>(
 /// Writes a halt into the entry of its machine. Returns the halt with the name of the machine added
 /// to its text.
 fn note_halt(entry: &mut MachineOperationStatus, halt: Halt) -> Halt {
+    entry.delivery_request = None;
     let before = entry.message.replace(shorten(halt.text(), LINE_MAX));
     let text = message_with_name(entry);
     let Halt::Wait(wait) = halt else {
@@ -164,6 +165,7 @@ fn without_step_details(entry: MachineOperationStatus) -> MachineOperationStatus
         started_at: entry.started_at,
         completed_at: entry.completed_at,
         returned_unhealthy: entry.returned_unhealthy,
+        skipped_change: entry.skipped_change,
         message: entry.message,
         ..MachineOperationStatus::default()
     }

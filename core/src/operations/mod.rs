@@ -8,7 +8,6 @@ pub mod acting;
 mod batch;
 pub mod beside;
 pub mod blocked;
-pub mod boots;
 pub(crate) mod conclude;
 mod conflicts;
 mod consent;
@@ -45,6 +44,7 @@ pub mod steps;
 #[cfg(test)]
 pub(crate) mod tests;
 mod transition;
+pub(crate) mod unproven;
 pub mod upcoming;
 pub mod wipe;
 mod withdrawal;

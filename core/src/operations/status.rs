@@ -54,6 +54,7 @@ pub(super) struct Draft {
     status: TalosOperationStatus,
     is_shutdown: bool,
     is_rollout: bool,
+    is_paused: bool,
     consent: Consent,
     /// The steps of a rollout that need a drained machine.
     after_drain: Vec<Step>,
@@ -77,6 +78,7 @@ impl Draft {
             status,
             is_shutdown: Request::of(&operation.spec).is_shutdown(),
             is_rollout,
+            is_paused: operation.spec.paused == Some(true),
             consent: Consent::of(operation),
             after_drain,
             generation: operation.metadata.generation,
@@ -101,7 +103,7 @@ impl Draft {
         self.status.replaced_hostname = Some(bounded(hostname, HOSTNAME_MAX));
     }
 
-    /// Records which machine boots a staged change first. `None` stands for the usual order.
+    /// Records which machine boots a pending change first. `None` stands for the usual order.
     pub(super) fn set_reboot_order(&mut self, order: Option<RebootOrder>) {
         self.status.reboot_order = order;
     }
@@ -124,19 +126,32 @@ impl Draft {
         if let Some(hostname) = self.status.replaced_hostname.clone() {
             self.set(REPLACES, true, REPLACES, &hostname);
         }
+        self.end_delivery_requests();
         self.derive_worker_first();
         self.derive_needs_manual_action();
         self.status
     }
 
+    /// A change stays staged only while its reboot is the next thing to happen [send-with-reboot].
+    fn end_delivery_requests(&mut self) {
+        let is_running = self.status.phase == OperationPhase::InProgress && !self.is_paused;
+        for entry in &mut self.status.machines {
+            let is_next = is_running
+                && entry.failed.is_none()
+                && entry.step.as_deref() == Some(Step::Reboot.id());
+            entry.delivery_request.take_if(|_| !is_next);
+        }
+    }
+
     fn derive_worker_first(&mut self) {
         match self.status.reboot_order {
             Some(RebootOrder::WorkerFirst) => {
-                let text = "a worker boots the staged change before the only control plane";
+                let text = "a worker boots the pending change before the control planes";
                 self.set(WORKER_FIRST, true, WORKER_FIRST, text);
             }
             Some(RebootOrder::ControlPlaneFirst) => {
-                let text = "the worker cannot go first, so the only control plane boots the staged change first";
+                let text =
+                    "the worker cannot go first, so a control plane boots the pending change first";
                 self.set(WORKER_FIRST, false, DRAIN_BLOCKED, text);
             }
             None => self.clear(WORKER_FIRST),

@@ -1,16 +1,16 @@
-//! Tracks the worker that a rolling reboot puts before the only control plane [order-by-harm].
+//! Tracks the worker that a rolling reboot puts before the control planes [order-by-harm].
 //!
-//! This leading worker boots a staged change first. A step reads only its own machines, so
+//! This leading worker boots a pending change first. A step reads only its own machines, so
 //! `status.rebootOrder` records the order. If the worker cannot be drained, it is uncordoned, and
-//! the control plane reboots first after all.
+//! the control planes reboot first after all.
 
-use super::kinds::{Request, canary, is_member};
+use super::kinds::{Request, canary};
 use super::status::{Draft, has_blocked_drain};
 use super::steps::Step;
 use super::withdrawal::is_automatic;
 use super::{Halt, OperationFacts, Settings};
 use crate::common::time::elapsed;
-use crate::last_change::LastChange;
+use crate::last_change::{LastChange, reboot_record};
 use crate::{HasConditions as _, MachineExt as _, OperationExt as _};
 use ichor_crds::MachineOperationPhase::{Held, InProgress, Pending};
 use ichor_crds::conditions::WAITING;
@@ -30,55 +30,56 @@ const DRAIN_FINDINGS: [&str; 4] = [
 /// settle time.
 const API_WAIT_IN_SETTLE_TIMES: u32 = 5;
 
-/// Returns the only control plane of the cluster, as long as a worker may still be put before it.
-/// `facts` must contain all machines of the cluster.
-pub(super) fn guarded_control_plane(facts: &OperationFacts) -> Option<&TalosMachine> {
-    let operation = &facts.operation;
-    if !is_rolling_reboot(operation) || has_rebooted_any(operation) || is_given_up(operation) {
-        return None;
-    }
-    let mut control_planes = facts
-        .machines
-        .iter()
-        .filter(|machine| is_member(&operation.spec, machine) && machine.is_control_plane());
-    let first = control_planes.next()?;
-    control_planes.next().is_none().then_some(first)
+/// Whether a worker may still be put before the control planes.
+pub(super) fn may_lead(operation: &TalosOperation) -> bool {
+    is_rolling_reboot(operation) && !has_rebooted_any(operation) && !is_given_up(operation)
 }
 
-/// Records whether a new plan puts a worker before the only control plane. A control plane that
-/// runs Ichor is always last, so a worker before it is nothing special.
+/// Records whether a new plan puts a worker before the control planes. A control plane that runs Ichor
+/// is always last, so a worker before it is nothing special. `facts` must contain all machines of the
+/// cluster.
 pub(super) fn record_order(draft: &mut Draft, facts: &OperationFacts) {
-    let Some(control_plane) = guarded_control_plane(facts) else {
+    if !may_lead(&facts.operation) {
         return;
+    }
+    let mut open = draft.machines().iter().filter(|entry| is_open(entry));
+    let is_worker_first = match [open.next(), open.next()].map(|entry| machine_of(entry?, facts)) {
+        [Some(first), Some(second)] => {
+            canary::is_candidate(first, own_node(facts)) && usually_goes_first(second, facts)
+        }
+        _ => false,
     };
-    let is_worker_first = open_position(draft.machines(), control_plane) == Some(1)
-        && !canary::runs_ichor(control_plane, own_node(facts));
     draft.set_reboot_order(is_worker_first.then_some(RebootOrder::WorkerFirst));
 }
 
-/// Returns a wait while a worker may still stage the change that the only control plane has staged.
+fn usually_goes_first(machine: &TalosMachine, facts: &OperationFacts) -> bool {
+    machine.is_control_plane() && !canary::runs_ichor(machine, own_node(facts))
+}
+
+/// Returns a wait while a worker may still report the pending change of the first control plane.
 ///
-/// Machines stage a change independently, and the reboot policy starts as soon as the first machine
-/// has done so. If that is the control plane, the workers get the settle time to catch up.
+/// Machines report a change independently, and the reboot policy starts as soon as the first machine
+/// has done so. If that is a control plane, the workers get the settle time to catch up.
 pub(super) fn await_workers(facts: &OperationFacts, settings: &Settings) -> Option<Halt> {
-    let control_plane = guarded_control_plane(facts)?;
-    canary::new_staged_change(control_plane)?;
-    let recorded_at = LastChange::of(control_plane).unproven()?.recorded_at?;
-    let entries = &facts.operation.status.as_ref()?.machines;
-    let waits = elapsed(recorded_at, facts.now) < settings.settle
+    let entries = facts.operation.entries();
+    let first = machine_of(entries.iter().find(|entry| is_open(entry))?, facts)?;
+    canary::new_pending_change(first)?;
+    let pending_since = reboot_record(first)?.pending_since.as_ref()?;
+    let waits = may_lead(&facts.operation)
+        && first.is_control_plane()
+        && elapsed(pending_since.0, facts.now) < settings.settle
         && entries.iter().all(|entry| entry.phase != InProgress)
-        && open_position(entries, control_plane) == Some(0)
         && facts
             .machines
             .iter()
             .any(|machine| canary::is_candidate(machine, own_node(facts)));
     let text =
-        "a worker may still stage the same change, and would boot it before the only control plane";
+        "a worker may still get the same change, and would boot it before the control planes";
     waits.then(|| Halt::wait(CLUSTER_TRANSITIONING, text))
 }
 
 /// Whether a machine must stay healthy for the settle time, because it is the first worker to boot
-/// a staged change.
+/// a change.
 pub(super) fn must_settle(
     operation: &TalosOperation,
     entry: &MachineOperationStatus,
@@ -90,12 +91,12 @@ pub(super) fn must_settle(
         && LastChange::of(machine).was_staged()
 }
 
-/// Whether a worker was put before the only control plane, and has not rebooted yet.
+/// Whether a worker was put before the control planes, and has not rebooted yet.
 pub(super) fn is_leading(operation: &TalosOperation) -> bool {
     reboot_order(operation) == Some(RebootOrder::WorkerFirst) && !has_rebooted_any(operation)
 }
 
-/// Whether the leading worker has lost its place, so that the control plane reboots first.
+/// Whether the leading worker has lost its place, so that the control planes reboot first.
 pub(super) fn is_given_up(operation: &TalosOperation) -> bool {
     reboot_order(operation) == Some(RebootOrder::ControlPlaneFirst)
 }
@@ -124,9 +125,20 @@ pub(super) fn give_up(facts: &OperationFacts, settings: &Settings) -> Option<Dra
     Some(draft)
 }
 
+/// Whether the next step may change the order, which needs all machines of the cluster.
+pub(super) fn may_reorder(operation: &TalosOperation) -> bool {
+    let awaits_requeue = !is_automatic(operation)
+        && is_given_up(operation)
+        && operation
+            .entries()
+            .first()
+            .is_some_and(|first| first.phase == Held);
+    awaits_requeue || has_pending_leading_worker(operation)
+}
+
 /// Whether a reboot that a person has requested has a leading worker that has not begun yet. This
 /// is never true for the reboot policy, which revises its own plan.
-pub(super) fn has_pending_leading_worker(operation: &TalosOperation) -> bool {
+fn has_pending_leading_worker(operation: &TalosOperation) -> bool {
     !is_automatic(operation)
         && is_leading(operation)
         && operation
@@ -140,17 +152,11 @@ pub(super) fn has_pending_leading_worker(operation: &TalosOperation) -> bool {
 /// A requested reboot stores its plan before the maintenance window opens. By the time it opens,
 /// the worker may be unhealthy or run Ichor, or the control plane may need its reboot as a repair.
 fn has_become_unfit(facts: &OperationFacts) -> bool {
-    let machine_at = |index: usize| {
-        let entry = facts.operation.entries().get(index)?;
-        facts
-            .machines
-            .iter()
-            .find(|machine| machine.metadata.name.as_ref() == Some(&entry.name))
-    };
+    let machine_at = |index: usize| machine_of(facts.operation.entries().get(index)?, facts);
     has_pending_leading_worker(&facts.operation)
         && (machine_at(0).is_some_and(|worker| !canary::is_candidate(worker, own_node(facts)))
             || machine_at(1)
-                .is_some_and(|control_plane| canary::new_staged_change(control_plane).is_none()))
+                .is_some_and(|control_plane| canary::new_pending_change(control_plane).is_none()))
 }
 
 /// Whether the drain has waited too long for the Kubernetes API. Draining the last schedulable Node
@@ -170,36 +176,45 @@ fn drain_lacks_api(facts: &OperationFacts, settings: &Settings) -> bool {
             .any(|entry| entry.phase == InProgress)
 }
 
-/// Moves the worker behind the control plane after [`give_up`]. The reboot policy does not need
+/// Moves the worker behind the control planes after [`give_up`]. The reboot policy does not need
 /// this, because it revises its own plan.
 pub(super) fn requeue(facts: &OperationFacts) -> Option<Draft> {
     if !is_given_up(&facts.operation) {
         return None;
     }
     let mut draft = facts.draft();
-    let [first, second] = draft.machines().first_chunk_mut()?;
-    if first.phase != Held {
-        return None;
-    }
-    let worker = MachineOperationStatus {
-        name: first.name.clone(),
-        hostname: first.hostname.clone(),
-        batch: second.batch,
+    let entries = draft.machines();
+    let worker = entries.first_mut().filter(|first| first.phase == Held)?;
+    *worker = MachineOperationStatus {
+        name: worker.name.clone(),
+        hostname: worker.hostname.clone(),
+        batch: worker.batch,
         ..MachineOperationStatus::default()
     };
-    second.batch = first.batch;
-    *first = std::mem::replace(second, worker);
+    let is_passed = |entry: &MachineOperationStatus| {
+        entry.phase == Pending
+            && machine_of(entry, facts).is_none_or(|machine| usually_goes_first(machine, facts))
+    };
+    for position in 1..entries.len() {
+        let [worker, next] = entries.get_disjoint_mut([position - 1, position]).ok()?;
+        if !is_passed(next) {
+            break;
+        }
+        std::mem::swap(&mut worker.batch, &mut next.batch);
+        std::mem::swap(worker, next);
+    }
     draft.set_reboot_order(None);
     Some(draft)
 }
 
-/// Returns how many unfinished machines come before `machine`, or `None` if it has no unfinished
-/// entry.
-fn open_position(entries: &[MachineOperationStatus], machine: &TalosMachine) -> Option<usize> {
-    entries
+fn machine_of<'a>(
+    entry: &MachineOperationStatus,
+    facts: &'a OperationFacts,
+) -> Option<&'a TalosMachine> {
+    facts
+        .machines
         .iter()
-        .filter(|entry| is_open(entry))
-        .position(|entry| machine.metadata.name.as_ref() == Some(&entry.name))
+        .find(|machine| machine.metadata.name.as_ref() == Some(&entry.name))
 }
 
 fn is_open(entry: &MachineOperationStatus) -> bool {

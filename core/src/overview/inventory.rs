@@ -134,7 +134,7 @@ impl Inventory {
                         .or_default()
                         .insert(name.clone());
                 }
-                if machine.is_about_to_stage {
+                if machine.is_about_to_need_reboot {
                     self.about_to_stage.insert(name.clone());
                 }
                 self.machines.insert(name, machine);

@@ -13,7 +13,7 @@ use crate::last_change::{
     ChangeState, failed_patches, has_failed_check, reboot_record, unsafe_to_reboot,
 };
 use crate::machines::{LONG_WAITS, is_left_off, staged_warning};
-use crate::operations::preflight::is_about_to_stage;
+use crate::operations::preflight::is_about_to_need_reboot;
 use crate::talos::calls::installation_on;
 use crate::talos::membership::{
     has_joined, health, is_in_maintenance, is_ready, is_running, ready,
@@ -135,7 +135,7 @@ pub struct MachineDigest {
     pub(super) verdict: Option<String>,
     /// Whether the machine has staged a change that has failed on another machine.
     pub(super) is_unsafe_to_reboot: bool,
-    pub(super) is_about_to_stage: bool,
+    pub(super) is_about_to_need_reboot: bool,
     /// Whether the machine is a control plane that may have been destroyed.
     pub(super) is_lost_control_plane: bool,
     /// Whether the machine is not healthy, and has staged a change, such as a revert, for which a
@@ -213,7 +213,7 @@ impl MachineDigest {
                 .condition(CHANGE_FAILED)
                 .map(|verdict| verdict.message.clone()),
             is_unsafe_to_reboot: unsafe_to_reboot(machine).is_some(),
-            is_about_to_stage: is_about_to_stage(machine),
+            is_about_to_need_reboot: is_about_to_need_reboot(machine),
             awaits_repair_by_reboot: awaits_repair_by_reboot(machine),
             awaits: what_change_awaits(machine),
             offers_try_again: offers_try_again(machine),

@@ -9,7 +9,8 @@ use crate::conditions::{
 use crate::text::bounded;
 use crate::{
     ControllerFault, ControllerWarning, EXPLANATION_MAX, EncryptionRecord, FailedChange,
-    HealthState, InheritedEffects, MachineHealth, TalosMachineStatus, Verdict,
+    HealthState, InheritedEffects, MachineHealth, StageState, StagedRecord, TalosMachineStatus,
+    Verdict,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
@@ -22,6 +23,7 @@ const INSTALLER_ADVICE: &str = "The disk may not boot";
 pub(super) fn migrate(status: &mut TalosMachineStatus) {
     migrate_health(status);
     migrate_verdict(status);
+    migrate_stage(status);
     migrate_checks(status);
     migrate_installer_error(status);
     migrate_encryption(status);
@@ -67,6 +69,33 @@ fn migrate_verdict(status: &mut TalosMachineStatus) {
         verdict,
         patches: entries(&status.conditions, FAILED_PATCHES),
         message: verdict.holds_others().then(|| explanation(failed)),
+    }));
+}
+
+/// Releases up to 0.11.0 staged each change in `status.reboot` at once.
+fn migrate_stage(status: &mut TalosMachineStatus) {
+    let Some(reboot) = &status.reboot else {
+        return;
+    };
+    let Some(config_hash) = reboot.config_hash.clone() else {
+        return;
+    };
+    // Releases up to 0.3.0 recorded the boot before they sent the configuration, and had no ID of the
+    // change. Such a record counts only if it has Talos's response.
+    let is_answered = reboot.boot_id.is_some()
+        && (reboot.recorded_at.is_none()
+            || reboot.accepted_at.is_some()
+            || reboot.change.is_some());
+    status.staged.get_or_insert(Box::new(StagedRecord {
+        config_hash,
+        change: reboot.change.clone(),
+        boot_id: reboot.boot_id.clone(),
+        state: if is_answered {
+            StageState::Saved
+        } else {
+            StageState::Recorded
+        },
+        purpose: None,
     }));
 }
 

@@ -3,6 +3,7 @@
 mod health;
 mod inherited;
 mod network;
+mod staging;
 mod status;
 
 pub use health::{
@@ -11,6 +12,7 @@ pub use health::{
 };
 pub use inherited::InheritedEffects;
 pub use network::{MachineAddressing, MachineNetwork, Route};
+pub use staging::{Delivery, DeliveryOutcome, StagePurpose, StageState, StagedRecord};
 pub use status::{
     EncryptionRecord, ImageRecord, InstallationRecord, RebootRecord, SettingsRecord,
     TalosMachineStatus, TrialRecord, TryRecord, UnprovenChange,
@@ -157,7 +159,7 @@ pub enum Approval {
 }
 
 /// Role of a machine in its cluster.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum MachineRole {
     /// Runs etcd and the Kubernetes control plane.

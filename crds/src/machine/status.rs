@@ -1,7 +1,10 @@
 //! The status of a TalosMachine.
 
 use super::inherited::Inherited;
-use super::{ControllerWarning, EXPLANATION_MAX, FailedChange, MachineHealth, ServersRecord};
+use super::{
+    ControllerWarning, Delivery, EXPLANATION_MAX, FailedChange, MachineHealth, ServersRecord,
+    StagedRecord,
+};
 use crate::{Acceptance, BootImage, Hardware, RiskyChange};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::KubeSchema;
@@ -134,9 +137,15 @@ pub struct TalosMachineStatus {
     /// Configuration change that the machine has received, but has not yet been healthy with. If the change is undone outside Ichor, Ichor sends it again only after you accept that in the TalosCluster's spec.accept.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unproven_change: Option<Box<UnprovenChange>>,
-    /// Reboot that a configuration change requires. Ichor saves this field before it asks Talos to reboot, so that it never asks twice.
+    /// Reboot that a pending configuration change requires. The machine gets the change when Ichor reboots it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reboot: Option<Box<RebootRecord>>,
+    /// Configuration that Ichor has saved for the machine's next boot. Ichor saves this field before it sends the configuration.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub staged: Option<Box<StagedRecord>>,
+    /// Whether the reboot that an operation is about to request activates the pending change.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub delivery: Option<Box<Delivery>>,
     /// Configuration change that the machine is testing. Ichor removes this field when the machine has stayed healthy with the change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trial: Option<Box<TrialRecord>>,
@@ -160,7 +169,7 @@ pub struct TalosMachineStatus {
     /// Fault of Talos's controllers for which no change is blamed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub controller_warning: Option<Box<ControllerWarning>>,
-    /// Why the machine must not boot its staged change.
+    /// Why the machine must not boot a change that was staged before Ichor was upgraded, until Ichor has withdrawn it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = EXPLANATION_MAX))]
     pub unsafe_to_reboot: Option<String>,
@@ -179,12 +188,13 @@ pub struct TalosMachineStatus {
 }
 
 impl TalosMachineStatus {
-    /// Whether the status has any record of a change that is staged, tried, unproven or failed.
+    /// Whether the status has any record of a change that is pending, staged, tried, unproven or failed.
     pub fn has_open_change(&self) -> bool {
         self.unproven_change.is_some()
             || self.failed_change.is_some()
             || self.network_try.is_some()
             || self.reboot.is_some()
+            || self.staged.is_some()
     }
 }
 
@@ -316,6 +326,9 @@ pub struct UnprovenChange {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub staged_on: Option<String>,
+    /// For a change that needs a reboot: time when Ichor first saw the machine on its next boot.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub booted_at: Option<Time>,
     /// Boot ID and configuration version of the machine before Ichor sent the unproven change, kept until Talos responds. If the machine still reports both, the change has not reached it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 128))]
@@ -349,10 +362,21 @@ pub struct RebootRecord {
     /// Time when Talos agreed to reboot the machine. Absent if no response was received.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub accepted_at: Option<Time>,
-    /// ID of the staged configuration change that requires the reboot. Machines that have staged the same settings and values share it.
+    /// ID of the configuration change that requires the reboot. Machines that wait for the same settings and values share it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub change: Option<String>,
+    /// Settings and list items of the pending change, as in status.unprovenChange.parts.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 128), inner(length(max = 128)))]
+    pub parts: Vec<String>,
+    /// Time since which the change has been pending.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pending_since: Option<Time>,
+    /// Why a reboot would go without the change.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = EXPLANATION_MAX))]
+    pub blocked_by: Option<String>,
     /// Whether Ichor may now reboot the machine automatically, under rebootPolicy rolling of the TalosCluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub automatic: Option<bool>,

@@ -8,8 +8,8 @@ pub use blocks::{
     KubernetesUpgrade, NodeOperation, ReplaceControlPlane, RollingReboot, TalosUpgrade,
 };
 pub use status::{
-    EarlyEnd, IgnoredProblem, MachineOperationPhase, MachineOperationStatus, OperationPhase,
-    OperationWait, RebootOrder, StorageProblem, TalosOperationStatus, VolumeCheck,
+    DeliveryRequest, EarlyEnd, IgnoredProblem, MachineOperationPhase, MachineOperationStatus,
+    OperationPhase, OperationWait, RebootOrder, StorageProblem, TalosOperationStatus, VolumeCheck,
 };
 
 use crate::{Acceptance, LocalReference, OperationKind};

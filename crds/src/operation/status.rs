@@ -58,7 +58,7 @@ pub struct TalosOperationStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub replaced_hostname: Option<String>,
-    /// With only one control plane: which machine boots a staged change first.
+    /// In a rolling reboot: which machine boots a pending change first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "RebootOrder")]
     pub reboot_order: Option<RebootOrder>,
@@ -120,10 +120,10 @@ impl TalosOperationStatus {
     }
 }
 
-/// Order of a rolling reboot in a cluster with one control plane.
+/// Order of a rolling reboot into a pending change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum RebootOrder {
-    /// A worker boots the staged change before the control plane.
+    /// A worker boots the change before the control planes.
     WorkerFirst,
     /// That worker has lost its place, for example because it cannot be drained.
     ControlPlaneFirst,
@@ -256,13 +256,20 @@ pub struct MachineOperationStatus {
     /// Whether the machine was healthy at some time since the operation began to work on it. If so, the operation waits after a reboot or a change until the machine is healthy again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub was_healthy: Option<bool>,
-    /// For a reboot that activates a staged configuration: time since which the rebooted machine has been healthy. It must stay healthy for a while before others follow.
+    /// For a reboot that activates a configuration change: time since which the rebooted machine has been healthy. It must stay healthy for a while before others follow.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub healthy_since: Option<Time>,
-    /// For a reboot that rebootPolicy rolling started: ID of the configuration change that requires the reboot, as in status.reboot.change of its TalosMachine.
+    /// ID of the pending configuration change that the reboot is to activate, as in status.reboot.change of its TalosMachine.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub change: Option<String>,
+    /// Request to stage the machine's pending change, just before its reboot. status.delivery of the TalosMachine has the response.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub delivery_request: Option<DeliveryRequest>,
+    /// Why the machine was rebooted without its pending change.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 1024))]
+    pub skipped_change: Option<String>,
     /// Talos's node identity of the machine before a wipe. Talos stores this identity on the STATE partition, so a new identity shows that the machine was wiped.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 128))]
@@ -313,6 +320,17 @@ pub struct MachineOperationStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 1024))]
     pub message: Option<String>,
+}
+
+/// Request of an operation to stage the pending change of a machine.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct DeliveryRequest {
+    /// ID, which no other request has.
+    #[schemars(length(max = 128))]
+    pub id: String,
+    /// Time of the request.
+    pub since: Time,
 }
 
 /// What the wipe of a machine does to the volumes of its cluster.

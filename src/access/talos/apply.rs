@@ -86,7 +86,16 @@ impl Machine {
             Ok(report) if report.reboots => Ok(DryRun::NeedsReboot),
             Ok(_) => Ok(DryRun::AppliesLive),
             Err(error) if error.kind() == Kind::LeaseLost => Err(error.into()),
-            Err(error) => Ok(DryRun::Failed(error.describe(secret_remover(rendered)))),
+            Err(error) => {
+                let why = error.describe(secret_remover(rendered));
+                Ok(
+                    if matches!(error.kind(), Kind::Connect | Kind::Closed | Kind::Deadline) {
+                        DryRun::Unanswered(why)
+                    } else {
+                        DryRun::Failed(why)
+                    },
+                )
+            }
         }
     }
 

@@ -11,8 +11,7 @@ use ichor_core::MachineExt as _;
 use ichor_core::common::version::Minor;
 use ichor_core::config::breaking;
 use ichor_core::config::image::{Installer, Origin, factory_url};
-use ichor_core::machines::testing::TestLimits;
-use ichor_core::operations::boots::open_tests;
+use ichor_core::machines::change::claims::{ClaimLimits, claims};
 use ichor_core::operations::preflight::{Components, Facts, Reading, Readings, RunningEndpoint};
 use ichor_core::operations::steps::check;
 use ichor_core::operations::steps::storage;
@@ -42,7 +41,7 @@ pub(super) async fn read_all(
 ) -> Readings {
     let cluster = facts.cluster;
     let mut readings = Readings {
-        tests: open_tests(facts.machines, &[], facts.now, TestLimits::DEFAULT),
+        claims: claims(facts.machines, cluster, facts.now, ClaimLimits::DEFAULT),
         ..Readings::default()
     };
     let administrator = read_with_timeout(API_TIMEOUT, as_administrator(client, cluster)).await;

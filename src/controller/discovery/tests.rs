@@ -9,7 +9,7 @@ use crate::runtime::supervisor::Supervisor;
 use crate::runtime::test_api_server::TestApiServer;
 use clap::Parser;
 use http::{Method, Request, Response, StatusCode};
-use ichor_core::machines::testing::TestLimits;
+use ichor_core::machines::change::claims::ClaimLimits;
 use ichor_simulator::{Fleet, FleetSpec, NodeHandle, NodeSpec, Subnet};
 use kube::Client;
 use kube::client::Body;
@@ -261,9 +261,9 @@ fn leader(server: &Server, supervisor: &mut Supervisor) -> Context {
         settings,
         None,
         "claims".into(),
-        TestLimits {
+        ClaimLimits {
             settle: Duration::ZERO,
-            ..TestLimits::DEFAULT
+            ..ClaimLimits::DEFAULT
         },
         Duration::ZERO,
     ));

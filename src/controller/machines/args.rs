@@ -1,7 +1,7 @@
 //! The flags of the machine reconciler.
 
 use crate::runtime::duration;
-use ichor_core::machines::testing::TestLimits;
+use ichor_core::machines::change::claims::ClaimLimits;
 use std::time::Duration;
 
 /// The flags of the machine reconciler.
@@ -55,8 +55,8 @@ pub struct MachineArgs {
 
 impl MachineArgs {
     /// Returns the time limits for a machine that tests a change.
-    pub fn test_limits(&self) -> TestLimits {
-        TestLimits {
+    pub fn claim_limits(&self) -> ClaimLimits {
+        ClaimLimits {
             settle: self.machine_settle_time,
             overdue: self.machine_overdue,
         }
@@ -77,6 +77,6 @@ mod tests {
     #[test]
     fn a_plan_assumes_the_default_limits_of_a_test() {
         let args = Line::parse_from(["controller"]).args;
-        assert_eq!(args.test_limits(), TestLimits::DEFAULT);
+        assert_eq!(args.claim_limits(), ClaimLimits::DEFAULT);
     }
 }

@@ -65,7 +65,7 @@ impl Context {
             operations: manager.store(),
             operations_live: manager.api(),
             bootstraps: FirstSeen::default(),
-            memory: Arc::default(),
+            memory: Arc::clone(&services.machine_memory),
             wake: OnceLock::new(),
             repair_time: args.machine_repair_time,
             events: manager.events.clone(),

@@ -1,5 +1,5 @@
 //! Reconciles TalosMachines. A machine that a person has approved gets its first configuration, and joins its cluster. Then it is kept at what the
-//! objects say: it gets changed configurations, at once or for its next boot.
+//! objects say: it gets changed configurations, at once or with its reboot.
 //!
 //! The reconciler is woken by a change of the spec of a TalosMachine, by what discovery has seen, and by changes of other objects that a machine
 //! may wait for. Between two readings, [`readiness`] wakes it for a machine that has a fault. `ichor_core::machine_reconciler` has the order
@@ -27,9 +27,11 @@ use context::Context;
 use ichor_core::Notice;
 use ichor_core::cluster::access::is_approved_control_plane;
 use ichor_core::last_change::ChangeState;
-use ichor_core::machine_reconciler::{self, SharedMemory, uid};
+use ichor_core::machine_reconciler::{self, SharedMemory, cluster_of, uid};
+use ichor_core::machines::change::claims::affects_claim;
 use ichor_core::machines::patches::secret_version;
 use ichor_core::machines::{Stored, affects_others, is_waiting, notices};
+use ichor_core::operations::acting::{affects_deliveries, awaited_deliveries};
 use ichor_core::operations::reboot_policy::is_policy_reboot;
 use ichor_core::operations::{Holds, Request};
 use ichor_core::operations::{is_over, last_returned, machines_of, worked_on};
@@ -97,6 +99,13 @@ pub fn add(args: &Args, metrics: &Metrics, manager: &mut Manager, services: &Arc
         names.retain(|name| *name != machine.name_any());
         names
     });
+    // A reboot skips a machine whose change is blocked, so its status must follow the claim at once.
+    let all = machines.machines.clone();
+    manager.wake_on::<TalosMachine>(&waker, affects_claim, move |machine| {
+        let blocked = all.find(&Key::Blocked(cluster_of(machine).to_owned()));
+        blocked.iter().map(|other| other.name_any()).collect()
+    });
+    manager.wake_on::<TalosOperation>(&waker, affects_deliveries, awaited_deliveries);
     // The message of a pending machine suggests a role, which depends on the control planes.
     let all = machines.clone();
     manager.wake_on::<TalosMachine>(&waker, spec_changed, move |machine| {

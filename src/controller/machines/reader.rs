@@ -12,13 +12,17 @@ use ichor_core::config::configuration::Rendered;
 use ichor_core::config::links::{Links, Network};
 use ichor_core::last_change::Content;
 use ichor_core::machine_reconciler::{Compared, FirstConfiguration, Reader, Unread, uid};
-use ichor_core::machines::{ControllerLog, DryRun, Evidence, Facts, Leader, Reading, Servers};
+use ichor_core::machines::change::gate::concerns_others;
+use ichor_core::machines::{
+    ControllerLog, DryRun, Evidence, Facts, Leader, Reading, Servers, Stored,
+};
 use ichor_core::operations::is_over;
 use ichor_core::talos::controllers::Subnets;
 use ichor_core::talos::health::Health;
 use ichor_core::talos::volumes::Volumes;
 use ichor_crds::{NodeAddress, TalosCluster, TalosMachine, TalosOperation};
 use std::net::IpAddr;
+use std::sync::Arc;
 
 #[async_trait]
 impl Reader for Context {
@@ -194,6 +198,14 @@ impl Reader for Context {
 
     async fn live_machine(&self, name: &str) -> anyhow::Result<Option<Parsed<TalosMachine>>> {
         Ok(self.machines_live.get_opt(name).await?)
+    }
+
+    async fn live_concerning_others(&self, cluster: &str) -> anyhow::Result<Vec<Stored>> {
+        let selector = format!("spec.clusterRef.name={cluster}");
+        let machines = live::list(&self.machines_live, Some(&selector), |machine| {
+            concerns_others(&machine).then(|| Arc::new(machine))
+        });
+        Ok(machines.await?)
     }
 
     async fn live_cluster(&self, name: &str) -> anyhow::Result<Option<Parsed<TalosCluster>>> {

@@ -82,7 +82,7 @@ impl Context {
                 watch: args.operation_watch_interval,
                 observe: args.operation_observe_timeout,
                 silence: args.operation_silence,
-                settle: services.test_limits.settle,
+                settle: services.claim_limits.settle,
                 workers: args.operation_workers_timeout,
                 overdue: args.operation_return_timeout,
                 history: args.operation_history,

@@ -14,6 +14,7 @@ use futures::StreamExt as _;
 use futures::future::{join_all, try_join_all};
 use futures::stream::FuturesUnordered;
 use ichor_core::Recorded;
+use ichor_core::machines::change::proofs::Proofs;
 use ichor_core::operation_reconciler::Executor;
 use ichor_core::operations::queue::older_rollout;
 use ichor_core::operations::steps::{Progress, State, StepError, Task, Wait};
@@ -43,6 +44,11 @@ impl Executor for Context {
 
     fn now(&self) -> Timestamp {
         clock::now()
+    }
+
+    fn proofs(&self, facts: &OperationFacts) -> Proofs {
+        let cluster = &facts.operation.spec.cluster_ref.name;
+        self.services.machine_memory.proofs(cluster)
     }
 
     async fn rollout_wait(&self, facts: &OperationFacts, tasks: &[Task]) -> Option<Wait> {
@@ -117,12 +123,7 @@ impl Executor for Context {
         lock: Option<&Fence>,
     ) -> anyhow::Result<Vec<Progress<Fresh>>> {
         taints::await_first_attempt(&self.services, facts, &tasks).await;
-        let waits = Box::pin(preflight::waits_before_reboot(self, facts, &tasks)).await?;
-        let waits = &waits;
         let step = |mut task: Task| async move {
-            if let Some(wait) = waits.get(&task.entry.name) {
-                return Ok(task.halted(Halt::Wait(wait.clone())));
-            }
             let result = Box::pin(self.runner(&facts.operation).step(&mut task, lock)).await;
             let progress = task.progress_from_result(result)?;
             if let State::Moved(address) = progress.state {

@@ -25,8 +25,9 @@ use crate::kit::status::Reported;
 use crate::kit::{History, Kind, Manager, Next, Reconciler, spec_changed};
 use crate::runtime::clock;
 use context::{Context, purpose};
+use ichor_core::machine_reconciler::cluster_of;
 use ichor_core::operations::shutdown::{Deadline, TICK};
-use ichor_core::operations::{self, OperationFacts, has_ended, late_return, reboot_policy};
+use ichor_core::operations::{self, OperationFacts, acting, has_ended, late_return, reboot_policy};
 use ichor_core::{Notice, operation_reconciler};
 use ichor_crds::{
     COPIED, RETRY, TalosCluster, TalosEtcdBackup, TalosMachine, TalosOperation,
@@ -83,6 +84,11 @@ pub fn add(args: &Args, metrics: &Metrics, manager: &mut Manager, services: &Arc
                 && machine.spec.cluster_ref.as_ref() == Some(&it.spec.cluster_ref)
         });
         own.iter().map(|it| it.name_any()).collect()
+    });
+    // A reboot waits for its machine's response, and for the verdict on the same change.
+    let waiting = all.clone();
+    manager.wake_on::<TalosMachine>(&waker, acting::affects_reboots, move |machine| {
+        open(&waiting, cluster_of(machine))
     });
     // A failed upgrade changes its advice when its machine is back.
     let failed = all.clone();

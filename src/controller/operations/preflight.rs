@@ -2,17 +2,16 @@
 //! the checks need, and `ichor_core::operations::preflight` decides.
 
 use super::context::Context;
-use crate::kit::{Key, live};
+use crate::kit::Key;
 use futures::future::join_all;
 use ichor_core::MachineExt as _;
-use ichor_core::common::time::elapsed;
-use ichor_core::machines::change::gate::concerns_others;
-use ichor_core::machines::testing::OpenTest;
+use ichor_core::machines::change::claims::claims;
+use ichor_core::operation_reconciler::Executor as _;
 use ichor_core::operations::preflight::{self, Facts, Reading, Readings, RunningEndpoint};
-use ichor_core::operations::steps::{Step, StepError, Task, Wait};
-use ichor_core::operations::{Halt, Kind, OperationFacts, Procedure, Report, boots, halted};
+use ichor_core::operations::steps::{StepError, Task};
+use ichor_core::operations::{Halt, Kind, OperationFacts, Procedure, Report, halted};
 use ichor_core::talos::controllers::NextBoot;
-use ichor_crds::{TalosMachine, TalosOperation};
+use ichor_crds::TalosMachine;
 use kube::ResourceExt as _;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -21,10 +20,6 @@ use std::time::Duration;
 /// Time limit for reading the objects of Longhorn and CloudNativePG. If they cannot be read in
 /// time, a drain may begin without that check.
 const GUARDS_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// Size of the largest cluster whose machines are listed before each reboot into a staged change. A
-/// larger one relies on the store, because the lists would slow down its rollouts.
-const LISTED_MACHINES_MAX: usize = 100;
 
 /// Runs the preflight checks for these tasks. Returns `None` if the tasks may start, and otherwise
 /// the report to write instead. Data is read only for the checks that can block the operation.
@@ -42,7 +37,7 @@ pub async fn check(
         .iter()
         .any(|task| task.wipes() && task.machine.is_control_plane());
     // The operation has read only its own machines, but the checks need others too. They always
-    // need the machines that test a configuration change, or on which one has failed.
+    // need the machines that claim a configuration change, or on which one has failed.
     // Before a control plane is wiped, they need all machines, because any machine may use that
     // control plane as its cluster endpoint.
     let others = if wipes_control_plane {
@@ -59,7 +54,13 @@ pub async fn check(
         now: operation_facts.now,
     };
     let mut readings = Readings {
-        tests: open_tests(context, operation_facts, &machines),
+        claims: claims(
+            &*machines,
+            cluster,
+            facts.now,
+            context.services.claim_limits,
+        ),
+        proofs: context.proofs(operation_facts),
         ..Readings::default()
     };
     if !facts.drains().is_empty() {
@@ -107,67 +108,6 @@ pub async fn check(
     }
     let findings = preflight::findings(&facts, &readings);
     preflight::hold(operation_facts, &findings, &context.settings)
-}
-
-/// Returns the waits of the tasks that must not boot their staged change yet, by the name of the
-/// machine [one-test-at-a-time].
-pub async fn waits_before_reboot(
-    context: &Context,
-    facts: &OperationFacts,
-    tasks: &[Task],
-) -> Result<BTreeMap<String, Wait>, kube::Error> {
-    let due: Vec<&Task> = tasks
-        .iter()
-        .filter(|task| preflight::is_about_to_boot_change(task))
-        .collect();
-    if due.is_empty() {
-        return Ok(BTreeMap::new());
-    }
-    let waits_with = |machines: &[TalosMachine]| -> BTreeMap<String, Wait> {
-        let tests = open_tests(context, facts, machines);
-        due.iter()
-            .filter_map(|task| {
-                let wait = preflight::wait_before_reboot(facts, task, machines, &tests)?;
-                Some((task.machine.name_any(), wait))
-            })
-            .collect()
-    };
-    let cluster = &facts.operation.spec.cluster_ref.name;
-    let key = Key::Unsettled(cluster.clone());
-    let cached = waits_with(&with_other_machines(context, &facts.machines, &key));
-    let makes_call = due
-        .iter()
-        .any(|task| task.step() == Some(&Step::Reboot) && !cached.contains_key(&task.entry.name));
-    let is_small =
-        || context.machines.find(&Key::Cluster(cluster.clone())).len() <= LISTED_MACHINES_MAX;
-    if !makes_call || !is_small() {
-        return Ok(cached);
-    }
-    let selector = format!("spec.clusterRef.name={cluster}");
-    let machines = live::list(&context.machines_live, Some(&selector), |machine| {
-        concerns_others(&machine).then(|| TalosMachine::clone(&machine))
-    });
-    Ok(waits_with(&machines.await?))
-}
-
-/// Returns what these machines are testing.
-fn open_tests(
-    context: &Context,
-    facts: &OperationFacts,
-    machines: &[TalosMachine],
-) -> Vec<OpenTest> {
-    let own = &facts.operation;
-    let stored = context.store.all();
-    let operations: Vec<&TalosOperation> = stored
-        .iter()
-        .map(|operation| operation.object())
-        .filter(|other| other.spec.cluster_ref == own.spec.cluster_ref)
-        .filter(|other| other.metadata.name != own.metadata.name)
-        .chain([own])
-        .collect();
-    let leads_for = elapsed(context.leads_since, facts.now);
-    let limits = context.services.test_limits.after_leading_for(leads_for);
-    boots::open_tests(machines, &operations, facts.now, limits)
 }
 
 /// Returns the machines in `own`, followed by the other cached machines that match `key`.

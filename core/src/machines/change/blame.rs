@@ -5,6 +5,7 @@ use super::contact::{Arrival, Contact};
 use super::observation::Observation;
 use crate::last_change::{ChangeState, Failure, LastChange, Unproven};
 use crate::machines::Trial;
+use ichor_crds::StageState;
 use std::time::Duration;
 
 /// Whether the machine is silent or unhealthy. A dead cluster endpoint counts only if it has failed
@@ -77,15 +78,13 @@ pub(super) fn is_broken(last: &LastChange, seen: &Observation<'_>, trial: Trial)
 /// Whether Ichor has staged an edit after the recorded change, and the machine still has that edit
 /// for its next boot. This explains why the machine does not run all parts of its record.
 pub(super) fn has_staged_edit(last: &LastChange, seen: &Observation<'_>) -> bool {
-    let (Some(change), Some(staged)) = (last.unproven(), &last.reboot) else {
+    let (Some(change), Some(staged)) = (last.unproven(), &last.staged) else {
         return false;
     };
-    let Some(staged_hash) = staged.config_hash.as_deref() else {
-        return false;
-    };
-    let is_later = staged.boot_id != change.staged_on && Some(staged_hash) == seen.next_hash;
+    let is_later =
+        staged.boot_id != change.staged_on && Some(staged.config_hash.as_str()) == seen.next_hash;
     // If the call for a further edit was lost, the machine still has the edit before that one.
-    let is_unanswered = staged.boot_id.is_none() && seen.next_hash != seen.running_hash;
+    let is_unanswered = staged.state != StageState::Saved && seen.next_hash != seen.running_hash;
     // A try leaves an older staged configuration in place, which is no edit of the tried change.
     let is_before_try = last.tried.is_some() && change.staged_on.is_none();
     !change.is_undone && !is_before_try && (is_later || is_unanswered)

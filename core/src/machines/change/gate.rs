@@ -1,59 +1,53 @@
-//! The gate keeps a change from all other machines while one machine tests it
+//! The gate keeps a part of a change from all other machines while one machine claims it
 //! [one-test-at-a-time], and after it has failed [one-gate].
 //!
-//! For a failed change, updates, first configurations and reboots all pass through `find_blocker`.
-//! Its result, a [`Blocker`], names the change that is in the way. An operation uses the blocker
-//! directly. For the reconcile of a machine, the blocker becomes a `Hold`, which adds the remedy and
-//! makes the machine wait with the condition `Ready` false. `test_hold` does the same for a test.
+//! It guards only sending: updates in any mode, and first configurations. A staged part counts as
+//! running, so no boot needs a guard [send-with-reboot].
 
-use super::contact::{Arrival, Contact, arrival};
-use super::reboot::{next_hash, recorded_staged_hash};
+use super::claims::{ClaimEnd, PartClaim, is_suspect};
+use super::stage::has_lost_stage;
 use super::text::{REVERT, describe, try_again};
-use super::tries::{running_hash, try_again_of_try};
+use super::tries::try_again_of_try;
 use super::verdict::{has_staged_edit, is_broken, judged_state};
 use crate::MachineExt as _;
 use crate::config::configuration::{Rendered, Update};
-use crate::earlier::change::{inherited_trial, is_staged_on, may_have_inherited_change};
+use crate::earlier::change::{inherited_trial, may_have_inherited_change};
 use crate::last_change::{
-    ChangeState, Content, Failure, LastChange, Release, failed_patches, has_failed_try,
-    staged_hash, try_record, unproven_content, unsafe_to_reboot,
+    ChangeState, Content, Failure, LastChange, Release, failed_patches, has_failed_try, try_record,
+    unproven_content,
 };
-use crate::machines::hold::Hold;
-use crate::machines::testing::{OpenTest, Phase};
-use crate::machines::{Comparison, Facts, Settings};
+use crate::machines::hold::{Hold, Outlook};
+use crate::machines::{Facts, Settings};
 use crate::talos::membership::{
     is_configured, is_healthy, is_powered_off, is_ready, is_running, is_silent,
 };
 use ichor_crds::conditions::machine as reason;
-use ichor_crds::text::bounded;
-use ichor_crds::{EXPLANATION_MAX, RiskyChange, TalosMachine, TalosMachineStatus};
+use ichor_crds::{RiskyChange, StagePurpose, TalosMachine, Verdict};
 use ichor_machineconfig::Effect;
 
 /// How a machine would get a configuration.
-enum Delivery<'a> {
+enum Shipment<'a> {
     /// The update is applied, tried or staged. The string identifies the versions of the objects
     /// from which the update was rendered.
     Update(&'a Update, &'a str),
     /// The machine gets its first configuration.
     First(&'a Rendered),
-    /// The machine boots into this staged change.
-    Boot(Content),
 }
 
 /// Why a machine must not get a configuration.
 #[derive(Debug)]
-pub(crate) struct Blocker {
+struct Blocker {
     reason: &'static str,
     /// Names the failed change and its machine. The caller adds the remedy.
-    pub cause: String,
+    cause: String,
     /// The entry for `spec.accept` that releases the change.
-    pub consent: Option<RiskyChange>,
+    consent: Option<RiskyChange>,
 }
 
 /// Whether a machine's last change can hold other machines. The store keeps an index of these few
 /// machines, because a cluster may have thousands.
 pub fn concerns_others(machine: &TalosMachine) -> bool {
-    is_unsettled(machine) || Phase::in_status(machine).is_some()
+    is_unsettled(machine) || ClaimEnd::of(machine).is_some()
 }
 
 /// Whether a machine's last change has failed, is suspect, or is in try mode. An edit of such a
@@ -61,33 +55,38 @@ pub fn concerns_others(machine: &TalosMachine) -> bool {
 /// that, or each edit during a trial could skip the order of the rollout.
 pub(crate) fn is_unsettled(machine: &TalosMachine) -> bool {
     ChangeState::of(machine).is_judged()
-        || Phase::in_status(machine).is_some_and(Phase::is_suspect)
+        || is_suspect(machine)
         || try_record(machine).is_some()
         || failed_inherited_trial(machine).is_some()
 }
 
-/// Holds an update that has a part of a change that another machine tests, or that has failed
-/// there. This applies before the update is applied, tried or staged, and before the reboot policy
-/// may act on it. `restores_cluster` says that the other machines may need this update to recover.
+/// Holds an update that has a part that another machine claims, or that has failed there.
+/// `purpose` says why an update that needs a reboot would be staged now. `restores_cluster` says that
+/// the other machines may need this update to recover.
 ///
 /// A machine that its own change has broken is not held, because any edit may be its repair.
 pub(crate) fn update_hold(
     facts: &Facts,
+    purpose: Option<StagePurpose>,
     restores_cluster: bool,
     settings: &Settings,
 ) -> Option<Hold> {
     let upkeep = facts.upkeep.as_ref()?;
     let update = upkeep.update()?;
-    let delivery = Delivery::Update(update, &upkeep.objects);
-    let others = unsettled_others(facts).filter(|other| !cannot_try_again(other, facts));
-    let hold = find_blocker(&facts.machine, &delivery, others)
-        .map(|blocker| hold_for(facts, blocker, settings))
+    let shipment = Shipment::Update(update, &upkeep.objects);
+    let others = unsettled_others(facts).filter(|other| !is_excused(other, facts));
+    let hold = find_blocker(&facts.machine, &shipment, others)
+        .map(|blocker| hold_for(blocker, settings))
         .or_else(|| {
-            let has_part = |test: &OpenTest| {
-                test.content.is_newly_delivered_by(update)
-                    && waits_in_phase(facts, update, test.phase, restores_cluster)
+            if restores_cluster || is_revert(facts, update) {
+                return None;
+            }
+            let needs_reboot = upkeep.effect() == Effect::Reboot;
+            let has_part = |claim: &PartClaim| {
+                claim.content.is_newly_delivered_by(update)
+                    && waits_for(claim, needs_reboot, purpose)
             };
-            test_hold(facts, has_part, settings)
+            claim_hold(facts, has_part, settings)
         })?;
     // A machine that was repaired by hand looks broken until it has recovered. It must be held
     // nevertheless, or it would get its own failed change back, or that of another machine.
@@ -97,65 +96,71 @@ pub(crate) fn update_hold(
             .is_some_and(|failed| would_resend(&failed, update) || runs_no_part(&failed, update));
     // A single failed read can make a machine look broken, so its status must say so, too.
     let was_healthy = is_healthy(&facts.machine);
-    (was_repaired || was_healthy || has_lost_staged(facts) || !is_broken(facts)).then_some(hold)
+    (was_repaired || was_healthy || has_lost_stage(facts) || !is_broken(facts)).then_some(hold)
 }
 
-/// Whether an update waits for another machine that tests one of its parts in this phase.
-fn waits_in_phase(facts: &Facts, update: &Update, phase: Phase, restores_cluster: bool) -> bool {
-    if facts
-        .upkeep
-        .iter()
-        .any(|upkeep| upkeep.effect() == Effect::Reboot)
-    {
-        return phase.is_suspect();
+/// Whether an update waits for a claim on one of its parts.
+fn waits_for(claim: &PartClaim, needs_reboot: bool, purpose: Option<StagePurpose>) -> bool {
+    if !needs_reboot {
+        return claim.end != ClaimEnd::Trial;
     }
-    // The revert of an unproven or failed change returns the machine to what has worked on it.
+    match purpose {
+        Some(StagePurpose::Reboot | StagePurpose::Repair) => true,
+        Some(StagePurpose::Accepted) => false,
+        // Nothing is sent. If each test showed in all statuses, a rollout would cost a number of writes
+        // that grows with the square of its machines.
+        None => !claim.ends_by_itself(),
+    }
+}
+
+/// Whether an update only returns the machine to what has worked before an unproven or failed change.
+fn is_revert(facts: &Facts, update: &Update) -> bool {
     let unproven: Vec<_> = unsettled_others(facts)
         .chain([&facts.machine])
         .filter_map(unproven_content)
         .collect();
-    let is_revert = update
-        .parts
-        .iter()
-        .all(|part| unproven.iter().any(|change| change.is_reverted_by(part)));
-    !phase.is_in_rollout() && !restores_cluster && !is_revert
+    !update.parts.is_empty()
+        && update
+            .parts
+            .iter()
+            .all(|part| unproven.iter().any(|change| change.is_reverted_by(part)))
 }
 
-/// Whether the gate must know what other machines are testing, because this one is about to get a
-/// configuration.
-///
-/// For an update that is staged already, the reboot waits by itself. A hold would change the statuses
-/// of all machines at each reboot of a rollout.
-pub(crate) fn needs_tests(facts: &Facts) -> bool {
-    facts.waiting().is_some()
-        || facts.update().is_some_and(|update| {
-            !update.differences.is_empty()
-                && staged_hash(&facts.machine) != Some(update.rendered.hash())
-        })
+/// Whether the gate must know the claims of other machines, because this one lacks a configuration.
+pub(crate) fn needs_claims(facts: &Facts) -> bool {
+    let has_update = facts
+        .update()
+        .is_some_and(|update| !update.differences.is_empty());
+    facts.waiting().is_some() || has_update
 }
 
-/// Holds the machine while another one has a test that `applies` selects. If several do, the first
-/// by name is reported, so that the message is the same in every reconcile.
-fn test_hold(
+/// Holds the machine while another one has a claim that `applies` selects. A lasting claim is reported
+/// first, and then the first by name, so that the message is the same in every reconcile.
+fn claim_hold(
     facts: &Facts,
-    applies: impl Fn(&OpenTest) -> bool,
+    applies: impl Fn(&PartClaim) -> bool,
     settings: &Settings,
 ) -> Option<Hold> {
-    if !needs_tests(facts) {
-        return None;
-    }
-    let test = facts
+    let claim = facts
         .others
-        .tests
+        .claims
         .iter()
-        .filter(|test| applies(test))
-        .min_by_key(|test| &test.machine)?;
-    let message = format!("{}, so this machine waits", test.describe());
-    Some(Hold::time(
-        reason::CLUSTER_TRANSITIONING,
-        message,
-        settings.recheck,
-    ))
+        .filter(|claim| applies(claim))
+        .min_by_key(|claim| (claim.ends_by_itself(), &claim.machine))?;
+    let text = format!("{}, so this machine waits", claim.describe());
+    let hold = Hold::time(reason::CLUSTER_TRANSITIONING, &text, settings.recheck);
+    Some(match claim.end {
+        ClaimEnd::Trial | ClaimEnd::Verdict => hold.with_outlook(Outlook::EndsByItself),
+        ClaimEnd::Reboot => hold.with_outlook(Outlook::Lasts),
+        ClaimEnd::Person => Hold {
+            message: format!(
+                "{text}. Check that machine. If the change is not the cause, accept tryAgain"
+            ),
+            needs_person: true,
+            awaits: Vec::from_iter(claim.consent.clone()),
+            ..hold.with_outlook(Outlook::Lasts)
+        },
+    })
 }
 
 /// Whether `update` would bring back a part of the `failed` change that the objects still declare,
@@ -165,43 +170,44 @@ fn would_resend(failed: &Content, update: &Update) -> bool {
     still_declared.is_newly_delivered_by(update)
 }
 
-/// Whether a person has replaced the configuration that Ichor has staged on this boot, as every
-/// repair by hand does.
-fn has_lost_staged(facts: &Facts) -> bool {
-    let contact = Contact::of(facts);
-    contact
-        .boot_id()
-        .is_some_and(|boot| is_staged_on(&facts.machine, boot))
-        && recorded_staged_hash(facts).is_some_and(|staged| Some(staged) != next_hash(facts))
-}
-
 /// Whether the machine is known to run nothing of the `failed` change before `update`.
 fn runs_no_part(failed: &Content, update: &Update) -> bool {
     !failed.parts().is_empty() && failed.missing_before(update) == *failed
 }
 
-/// Holds a first configuration that has a part of a failed change, or of one that another machine
-/// tests. The machine's own last change counts too, because it may have failed here before a person
+/// Holds a first configuration that has a part of a failed change, or one that another machine
+/// claims. The machine's own last change counts too, because it may have failed here before a person
 /// wiped the machine.
 pub(crate) fn first_configuration_hold(facts: &Facts, settings: &Settings) -> Option<Hold> {
     facts.waiting()?;
     let has_failed_here = judged_state(facts, settings).failure().is_some();
     let own = has_failed_here.then_some(&facts.machine);
     let rendered = facts.rendered()?;
-    let others = unsettled_others(facts).filter(|other| !cannot_try_again(other, facts));
+    let others = unsettled_others(facts).filter(|other| !is_excused(other, facts));
     if let Some(blocker) = find_blocker(
         &facts.machine,
-        &Delivery::First(rendered),
+        &Shipment::First(rendered),
         others.chain(own),
     ) {
-        return Some(hold_for(facts, blocker, settings));
+        return Some(hold_for(blocker, settings));
     }
-    let has_part = |test: &OpenTest| {
-        let has_same_role = test.role == facts.machine.spec.role;
-        test.content
+    let has_part = |claim: &PartClaim| {
+        let has_same_role = claim.role == facts.machine.spec.role;
+        claim
+            .content
             .is_partly_in_first_config(rendered, has_same_role)
     };
-    test_hold(facts, has_part, settings)
+    claim_hold(facts, has_part, settings)
+}
+
+/// Whether a person has accepted that the failure of another machine holds nothing, although the state
+/// of its change does not show that.
+fn is_excused(other: &TalosMachine, facts: &Facts) -> bool {
+    let is_accepted = try_again(other)
+        .zip(facts.cluster.as_ref().ok())
+        .is_some_and(|(entry, cluster)| cluster.spec.accept.contains(&entry.acceptance()));
+    let is_corrected = ChangeState::of(other) == ChangeState::Released(Release::Corrected);
+    (is_accepted && is_corrected && try_record(other).is_none()) || cannot_try_again(other, facts)
 }
 
 /// Whether a person has accepted the failed try of a machine that cannot repeat it. Either the
@@ -226,83 +232,11 @@ fn cannot_try_again(other: &TalosMachine, facts: &Facts) -> bool {
         && (is_silent(other) || guards_quorum)
 }
 
-/// Returns why an operation must not reboot a machine: it has staged a failed change, or its status
-/// has `unsafeToReboot`.
-pub(crate) fn boot_blocker<'a>(
-    machine: &TalosMachine,
-    others: impl IntoIterator<Item = &'a TalosMachine>,
-) -> Option<Blocker> {
-    let last = LastChange::of(machine);
-    if let Some(staged) = last.newly_staged()
-        && let Some(blocker) =
-            find_blocker(machine, &Delivery::Boot(staged.content.clone()), others)
-    {
-        return Some(blocker);
-    }
-    Some(Blocker {
-        reason: reason::CLUSTER_TRANSITIONING,
-        cause: unsafe_to_reboot(machine)?.to_owned(),
-        consent: try_again(machine),
-    })
-}
-
-/// Whether the machine has staged a change that has failed elsewhere, and the objects no longer
-/// have all of that change. If the corrected configuration has to wait, the machine drops the
-/// staged one meanwhile.
-pub(crate) fn has_staged_outdated_failure(facts: &Facts, update: &Update) -> bool {
-    ChangeState::of(&facts.machine) == ChangeState::Staged
-        && arrival(facts) == Arrival::Pending
-        && boot_blocker(&facts.machine, unsettled_others(facts)).is_some()
-        && unproven_content(&facts.machine)
-            .is_some_and(|staged| !staged.is_fully_in(&update.rendered))
-}
-
-/// Sets or removes `status.unsafeToReboot`, which marks a machine that has staged a failed
-/// change.
-///
-/// After a revert, the machine on which the change failed forgets it at once. This machine may
-/// still have it staged, for a few seconds or for as long as it is paused. Without the field, a
-/// held upgrade would continue in that gap, and boot the failed change.
-pub(crate) fn write_boot_safety(
-    status: &mut TalosMachineStatus,
-    facts: &Facts,
-    state: ChangeState,
-) {
-    if state == ChangeState::Staged
-        && !is_broken(facts)
-        && let Some(staged) = unproven_content(&facts.machine)
-        && let Some(blocker) = find_blocker(
-            &facts.machine,
-            &Delivery::Boot(staged),
-            unsettled_others(facts),
-        )
-    {
-        status.unsafe_to_reboot = Some(bounded(&blocker.cause, EXPLANATION_MAX));
-        return;
-    }
-    // The mark ends when the staged change is gone, or is what the objects declare now.
-    let is_replaced_or_wanted = match facts.upkeep.as_ref().map(|upkeep| &upkeep.comparison) {
-        Some(Comparison::Unchanged) => true,
-        Some(Comparison::Update(update)) => {
-            let next_boot = next_hash(facts);
-            // If a read after the comparison has failed, the next boot is not known.
-            facts.running().is_some()
-                && (next_boot == running_hash(facts) || next_boot == Some(update.rendered.hash()))
-        }
-        Some(Comparison::Waits(_) | Comparison::Unreadable | Comparison::NotRendered(_)) | None => {
-            Contact::of(facts) == Contact::Wiped
-        }
-    };
-    if is_replaced_or_wanted {
-        status.unsafe_to_reboot = None;
-    }
-}
-
-/// Returns why one of the `others` forbids this delivery. If several do, the first by name is
+/// Returns why one of the `others` forbids this shipment. If several do, the first by name is
 /// reported, so that the message is the same in every reconcile.
 fn find_blocker<'a>(
     machine: &TalosMachine,
-    delivery: &Delivery<'_>,
+    shipment: &Shipment<'_>,
     others: impl IntoIterator<Item = &'a TalosMachine>,
 ) -> Option<Blocker> {
     let mut others: Vec<_> = others
@@ -311,37 +245,46 @@ fn find_blocker<'a>(
         .collect();
     others.sort_by_key(|other| &other.metadata.name);
     others.into_iter().find_map(|other| {
-        unconfirmed_try_blocker(machine, delivery, other)
-            .or_else(|| failed_change_blocker(machine, delivery, other))
-            .or_else(|| inherited_trial_blocker(delivery, other))
+        unconfirmed_try_blocker(machine, shipment, other)
+            .or_else(|| failed_change_blocker(machine, shipment, other))
+            .or_else(|| inherited_trial_blocker(shipment, other))
     })
 }
 
-/// Blocks a delivery that has any part of the change that has failed on `other`.
+/// Blocks a shipment that has any part of the change that has failed on `other`.
 fn failed_change_blocker(
     machine: &TalosMachine,
-    delivery: &Delivery<'_>,
+    shipment: &Shipment<'_>,
     other: &TalosMachine,
 ) -> Option<Blocker> {
-    let outcome = match ChangeState::of(other).failure()? {
-        Failure::Undone => "where it was undone",
-        Failure::Unhealthy => "which has not stayed healthy",
-        Failure::Lost => "which has stopped responding",
+    let last = LastChange::of(other);
+    let failed = last.unproven()?.content.clone();
+    let outcome = match last.state().failure() {
+        Some(Failure::Undone) => "where it was undone",
+        Some(Failure::Unhealthy) => "which has not stayed healthy",
+        Some(Failure::Lost) => "which has stopped responding",
+        // The objects of that machine have lost the change, but the machine may still run it. Whole
+        // sections would also hold their correction.
+        None if last.record.verdict() == Some(Verdict::Corrected)
+            && !failed.parts().is_empty()
+            && !is_healthy(other) =>
+        {
+            "which has not recovered yet"
+        }
+        None => return None,
     };
-    let failed = unproven_content(other)?;
-    let would_get = match delivery {
-        Delivery::Update(update, _) => failed.is_newly_delivered_by(update),
-        Delivery::First(rendered) => {
+    let would_get = match shipment {
+        Shipment::Update(update, _) => failed.is_newly_delivered_by(update),
+        Shipment::First(rendered) => {
             failed.is_partly_in_first_config(rendered, machine.spec.role == other.spec.role)
         }
-        Delivery::Boot(staged) => failed.overlaps(staged),
     };
     // The message names only the parts that the objects still have.
-    let rest = match delivery {
-        Delivery::Update(update, _) if failed.is_partly_in(&update.rendered) => {
+    let rest = match shipment {
+        Shipment::Update(update, _) if failed.is_partly_in(&update.rendered) => {
             failed.parts_still_in(&update.rendered)
         }
-        Delivery::Update(..) | Delivery::First(_) | Delivery::Boot(_) => failed,
+        Shipment::Update(..) | Shipment::First(_) => failed,
     };
     let patches = failed_patches(other);
     would_get.then(|| Blocker {
@@ -355,14 +298,14 @@ fn failed_change_blocker(
     })
 }
 
-/// Blocks a delivery while `other` has a try that is not confirmed.
+/// Blocks a shipment while `other` has a try that is not confirmed.
 ///
 /// A failed try holds every change of the network, because addresses and links differ between
 /// machines, so that their parts cannot be compared. A first configuration cannot be sent in try
 /// mode, so it also waits for a try that is still open.
 fn unconfirmed_try_blocker(
     machine: &TalosMachine,
-    delivery: &Delivery<'_>,
+    shipment: &Shipment<'_>,
     other: &TalosMachine,
 ) -> Option<Blocker> {
     // A responding machine removes `status.networkTry` in its own reconcile. A silent machine keeps
@@ -374,10 +317,10 @@ fn unconfirmed_try_blocker(
     if is_released || try_record(other).is_none() {
         return None;
     }
-    let reason = match delivery {
+    let reason = match shipment {
         // A machine whose own try has failed is not held. Otherwise, two machines of one batch
         // would wait for each other.
-        Delivery::Update(update, _)
+        Shipment::Update(update, _)
             if update.risks.network.is_some()
                 && has_failed_try(other)
                 && !has_failed_try(machine)
@@ -385,8 +328,8 @@ fn unconfirmed_try_blocker(
         {
             reason::NETWORK_TRY_FAILED
         }
-        Delivery::First(_) => reason::CLUSTER_TRANSITIONING,
-        Delivery::Update(..) | Delivery::Boot(_) => return None,
+        Shipment::First(_) => reason::CLUSTER_TRANSITIONING,
+        Shipment::Update(..) => return None,
     };
     let consent = if has_failed_try(other) && is_silent(other) {
         // The try of a revert has no recorded change, so its consent names the try itself.
@@ -407,9 +350,9 @@ fn unconfirmed_try_blocker(
 
 /// Blocks an update whose inherited trial has failed on `other`. Such a trial has
 /// no parts, so only an update with exactly the same ID is held.
-fn inherited_trial_blocker(delivery: &Delivery<'_>, other: &TalosMachine) -> Option<Blocker> {
-    let (Delivery::Update(update, objects), Some(recorded)) =
-        (delivery, failed_inherited_trial(other))
+fn inherited_trial_blocker(shipment: &Shipment<'_>, other: &TalosMachine) -> Option<Blocker> {
+    let (Shipment::Update(update, objects), Some(recorded)) =
+        (shipment, failed_inherited_trial(other))
     else {
         return None;
     };
@@ -436,23 +379,15 @@ fn unsettled_others(facts: &Facts) -> impl Iterator<Item = &TalosMachine> {
 }
 
 /// Turns a blocker into the hold of a machine, by adding the remedy to its cause.
-fn hold_for(facts: &Facts, blocker: Blocker, settings: &Settings) -> Hold {
-    let warning = if boot_blocker(&facts.machine, unsettled_others(facts)).is_some() {
-        " Do not reboot this machine, which has staged it."
-    } else {
-        ""
-    };
+fn hold_for(blocker: Blocker, settings: &Settings) -> Hold {
     let remedy = if blocker.consent.is_some() {
         REVERT
     } else {
         "The condition of that machine says what to do"
     };
-    let text = format!(
-        "{}, so this machine waits.{} {remedy}",
-        blocker.cause, warning
-    );
+    let text = format!("{}, so this machine waits. {remedy}", blocker.cause);
     Hold {
         awaits: Vec::from_iter(blocker.consent),
-        ..Hold::time(blocker.reason, text, settings.recheck)
+        ..Hold::time(blocker.reason, text, settings.recheck).with_outlook(Outlook::Lasts)
     }
 }

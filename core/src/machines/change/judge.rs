@@ -17,10 +17,11 @@ use super::contact::{Arrival, Contact};
 use super::observation::{Awaited, Compared, Observation};
 use super::text::describe_failure;
 use crate::config::configuration::Update;
-use crate::last_change::{ChangeState, Failure, LastChange, Record, Release, Unproven};
+use crate::last_change::{ChangeState, Content, Failure, LastChange, Record, Release, Unproven};
 use crate::machines::Trial;
 use ichor_crds::text::bounded;
 use ichor_crds::{EXPLANATION_MAX, FailedChange, Verdict};
+use ichor_machineconfig::Part;
 use std::time::Duration;
 
 /// Maximum number of patches in `status.failedChange`.
@@ -35,7 +36,7 @@ pub(crate) enum ReadTransition {
     Proven,
     /// The machine was wiped, and its change holds nothing.
     Wiped,
-    /// The machine has dropped its staged change, but the report of that call was lost.
+    /// The staged change is not on the disk: its call or the report of its withdrawal was lost.
     Dropped,
     /// The machine is still on the boot on which the change was staged.
     AwaitsBoot,
@@ -124,7 +125,7 @@ fn choose_transition(
     let Some(change) = last.unproven() else {
         return ReadTransition::Unchanged;
     };
-    if is_dropped(last, change, seen) {
+    if is_dropped(last, change, seen, trial) {
         return ReadTransition::Dropped;
     }
 
@@ -169,22 +170,21 @@ fn choose_transition(
     }
 }
 
-/// Whether an outdated staged change is gone before its boot. If its record stayed, the change would
-/// look undone after that boot, and would hold its other parts on all machines.
-fn is_dropped(last: &LastChange, change: &Unproven, seen: &Observation<'_>) -> bool {
+/// Whether a staged change is gone before its boot. If its record stayed, the change would look undone
+/// after that boot, and would be held on all machines.
+///
+/// The record of a correction stays while the machine is down, and so does one with a part that the
+/// machine runs.
+fn is_dropped(last: &LastChange, change: &Unproven, seen: &Observation<'_>, trial: Trial) -> bool {
     let Some(update) = seen.update() else {
         return false;
     };
-    // Only a hash that Talos has returned can differ from the recorded one.
-    let is_replaced = last.reboot.as_ref().is_some_and(|staged| {
-        staged.config_hash.is_some() && staged.config_hash.as_deref() != seen.next_hash
-    });
-    last.newly_staged().is_some()
+    let is_still_broken = last.has_verdict() && is_down(&seen.contact, trial);
+    last.state() == ChangeState::Staged
         && seen.contact.arrival(Some(change)) == Arrival::Pending
-        && is_replaced
         && seen.next_hash == seen.running_hash
-        && !change.content.is_fully_in(&update.rendered)
-        && change.content.missing_before(update) == change.content
+        && !is_still_broken
+        && change.content.running_before(update).is_empty()
 }
 
 /// Whether the machine works, and runs the parts of its change as the objects declare them.
@@ -201,7 +201,7 @@ fn is_proven(last: &LastChange, seen: &Observation<'_>, trial: Trial, settle: Du
         (Compared::Unchanged, _) | (Compared::Now(_), None) => true,
         (Compared::Now(update), Some(change)) => {
             let awaits_edit = change.content.is_touched_by(update)
-                && !has_recovered(last, change, update, seen, trial, settle);
+                && !works_until_reboot(last, change, update, seen, trial, settle);
             !awaits_edit && !is_undone(last, change, update, seen)
         }
     };
@@ -218,13 +218,12 @@ fn is_proven(last: &LastChange, seen: &Observation<'_>, trial: Trial, settle: Du
     is_as_declared && has_settled
 }
 
-/// Whether a machine has recovered from a failed change, although its correction awaits a reboot.
-/// The machine must have stayed healthy with the parts of the change that the objects still
-/// declare.
+/// Whether a machine has stayed healthy with its change, although an edit of that change awaits a reboot.
 ///
-/// Such a change counts as proven before the reboot, which may be weeks away. Otherwise, the
-/// failure would keep the harmless parts from all other machines until then.
-fn has_recovered(
+/// Such a change counts as proven before the reboot, which may be weeks away. Otherwise, its harmless
+/// parts would be kept from all other machines until then. But the record of a tag stays until its revert
+/// takes effect [unproven-tags-go-back].
+fn works_until_reboot(
     last: &LastChange,
     change: &Unproven,
     update: &Update,
@@ -233,13 +232,12 @@ fn has_recovered(
     settle: Duration,
 ) -> bool {
     let content = &change.content;
-    last.state().failure().is_some()
-        && seen.needs_reboot
-        && content.is_partly_in(&update.rendered)
-        && (has_staged_edit(last, seen)
-            || !content
-                .parts_still_in(&update.rendered)
-                .is_newly_delivered_by(update))
+    let rest = content.parts_still_in(&update.rendered);
+    let outgoing_tags = Content::NOTHING.with_outgoing(content, update, Part::is_tag);
+    seen.needs_reboot
+        && last.state() != ChangeState::Staged
+        && outgoing_tags.is_empty()
+        && (has_staged_edit(last, seen) || !rest.is_newly_delivered_by(update))
         && has_stayed_healthy(seen, trial, settle)
 }
 
@@ -411,6 +409,7 @@ fn change_for_state(
     change.is_undone = state == ChangeState::Failed(Failure::Undone);
     if seen.contact.arrival(Some(stored)) == Arrival::Arrived {
         change.replaces = None;
+        change.booted_at = seen.booted_at;
     }
     // The record follows each edit that the machine has booted. With the old value in the record,
     // that part would seem undone if it returned to the objects. And after a repair by hand, Ichor

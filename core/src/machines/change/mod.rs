@@ -5,25 +5,29 @@
 //! around each call. They decide from an `observation` and its `contact`, and share the questions
 //! in `blame`. `record` and `verdict` call them with the facts of a reconcile.
 //!
-//! - `gate` keeps a change from all other machines while `machines::testing` finds a machine that tests it,
-//!   and after it has failed.
+//! - `gate` keeps a part from all other machines while one machine has a claim on it (`claims`), unless
+//!   it is proven (`proofs`), and after it has failed.
 //! - `defects` finds what a change has broken on a machine that Talos still reports as ready.
 //! - `commit` waits for the rest of the objects, and `acceptance` for a person's consent.
-//! - `tries` and `reboot` follow a configuration in try mode, and one for the next boot.
+//! - `tries`, `reboot` and `stage` follow a configuration in try mode, one that waits for a reboot, and
+//!   one that is saved for the next boot.
 
 pub(super) mod acceptance;
 mod blame;
+pub mod claims;
 pub(super) mod commit;
 pub(super) mod contact;
 pub(super) mod defects;
 pub mod gate;
 pub(super) mod judge;
 mod observation;
+pub mod proofs;
 pub(super) mod reboot;
 pub(super) mod record;
 pub(super) mod send;
 pub(super) mod servers;
 pub(super) mod settings;
+pub(super) mod stage;
 pub(super) mod suspicion;
 pub(super) mod text;
 pub(super) mod tries;

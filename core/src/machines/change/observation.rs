@@ -3,13 +3,13 @@
 
 use super::contact::Contact;
 use super::defects;
-use super::reboot::next_hash;
+use super::stage::next_hash;
 use super::text::try_again;
 use super::tries::running_hash;
 use crate::MachineExt as _;
-use crate::common::time::elapsed;
+use crate::common::time::{elapsed, truncate_to_seconds};
 use crate::config::configuration::{Rendered, Update};
-use crate::last_change::Failure;
+use crate::last_change::{Failure, LastChange};
 use crate::machines::{Comparison, Facts};
 use crate::talos::membership::{health, is_powered_off};
 use ichor_machineconfig::Effect;
@@ -22,7 +22,9 @@ use std::time::Duration;
 pub(super) struct Observation<'a> {
     pub(super) now: Timestamp,
     pub(super) contact: Contact<'a>,
-    /// Since when the status has shown the machine as healthy; now, if it does not.
+    /// When Ichor first saw that the machine has booted its staged change.
+    pub(super) booted_at: Option<Timestamp>,
+    /// Since when the status has shown the machine as healthy with its change; now, if it does not.
     pub(super) healthy_since: Timestamp,
     /// Since when the status has shown the machine as unhealthy; now, if it does not.
     pub(super) unhealthy_since: Timestamp,
@@ -107,10 +109,14 @@ impl<'a> Observation<'a> {
         let contact = Contact::of(facts);
         let is_left_off = contact == Contact::PoweredOff
             || (contact == Contact::Silent && facts.requests.was_powered_off);
+        let booted_at = booted_at(facts, &contact);
+        // No reading may have seen the reboot, so the health can be older than the boot.
+        let healthy_since = health_since(facts, true);
         Self {
             now: facts.now,
+            booted_at,
             contact,
-            healthy_since: health_since(facts, true),
+            healthy_since: booted_at.map_or(healthy_since, |at| at.max(healthy_since)),
             unhealthy_since: health_since(facts, false),
             awaited,
             is_stopping: facts.requests.is_awaited && facts.requests.was_told_to_stop,
@@ -153,6 +159,16 @@ impl<'a> Observation<'a> {
     pub(super) fn time_since(&self, start: Timestamp) -> Duration {
         elapsed(start, self.now)
     }
+}
+
+fn booted_at(facts: &Facts, contact: &Contact<'_>) -> Option<Timestamp> {
+    let change = LastChange::of(&facts.machine).record.change?;
+    let staged_on = change.staged_on.as_deref()?;
+    let is_first_sight = facts.machine.boot_id() == Some(staged_on)
+        && contact.boot_id().is_some_and(|boot| boot != staged_on);
+    change
+        .booted_at
+        .or(is_first_sight.then(|| truncate_to_seconds(facts.now)))
 }
 
 /// Returns since when the status has shown the machine as healthy, or as not healthy. Returns the

@@ -1,34 +1,38 @@
-//! Maintains `status.reboot`, which records the configuration that a machine has staged, and the
-//! progress of the operation that reboots the machine into it.
+//! Maintains `status.reboot`, which publishes the pending change of a machine, and the progress of the
+//! reboot policy's operation [send-with-reboot].
 //!
 //! An inherited reboot is a stored one that has no operation. It keeps other machines waiting until
 //! the machine is back.
 
-use super::tries::running_hash;
 use crate::cluster::disruption::Transition;
+use crate::common::time::truncate_to_seconds;
 use crate::config::configuration::Update;
 use crate::earlier::change::{has_inherited_reboot, may_have_inherited_reboot};
-use crate::last_change::{is_active, reboot_record, staged_hash};
+use crate::last_change::{Content, is_active, reboot_record};
 use crate::machines::{Facts, RebootProgress, Settings, Trial};
-use ichor_crds::{RebootRecord, TalosMachine, TalosMachineStatus};
+use ichor_crds::text::bounded;
+use ichor_crds::{EXPLANATION_MAX, RebootRecord, TalosMachine, TalosMachineStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::Value;
 
-/// Returns the hash of the configuration that Ichor sent for the next boot.
-pub(crate) fn recorded_staged_hash(facts: &Facts) -> Option<&str> {
-    staged_hash(&facts.machine)
+/// Whether an update is published as pending on this boot, and nothing blocks it. Talos has then
+/// accepted its dry run.
+pub(crate) fn is_published(facts: &Facts, update: &Update) -> bool {
+    let boot = facts.running().and_then(|seen| seen.boot_id.as_ref());
+    reboot_record(&facts.machine).is_some_and(|record| {
+        record.config_hash.as_deref() == Some(update.rendered.hash())
+            && record.blocked_by.is_none()
+            && boot.is_some()
+            && record.boot_id.as_ref() == boot
+    })
 }
 
-/// Returns the hash of the configuration for the next boot. If Talos has not returned it, as Talos
-/// 1.9 never does, this falls back to the recorded hash, and then to the running configuration.
-pub(crate) fn next_hash(facts: &Facts) -> Option<&str> {
-    facts
-        .upkeep
-        .as_ref()
-        .and_then(|upkeep| upkeep.staged.as_deref())
-        .or(recorded_staged_hash(facts))
-        .or(running_hash(facts))
+/// Whether an operation has recorded the call that ends the current boot, and still awaits its effect.
+pub(crate) fn is_reboot_recorded(facts: &Facts) -> bool {
+    let boot = facts.running().and_then(|seen| seen.boot_id.as_ref());
+    let recorded_on = facts.requests.reboot.recorded_on.as_ref();
+    recorded_on.is_some() && (boot.is_none() || boot == recorded_on)
 }
 
 /// Returns the time of the latest step of a reboot in progress: the request, or else the start of
@@ -83,7 +87,7 @@ pub(crate) fn awaits_inherited_reboot(facts: &Facts, settings: &Settings) -> boo
 /// when no reboot is under way.
 ///
 /// This always clears `automatic`, which lets the reboot policy reboot the machine. A reconcile
-/// that finds the change still staged and due sets it again afterwards.
+/// that finds the change still pending and due sets it again afterwards.
 pub(crate) fn note_progress(status: &mut TalosMachineStatus, facts: &Facts, settings: &Settings) {
     let Some(record) = &mut status.reboot else {
         return;
@@ -111,44 +115,51 @@ pub(crate) fn note_progress(status: &mut TalosMachineStatus, facts: &Facts, sett
     }
 }
 
-/// Records the configuration for the next boot. `boot` is the ID of the boot on which Talos has
-/// accepted it, or `None` before the call.
-pub(crate) fn note_staged(
+/// Publishes a change that needs a reboot. `blocker` is the lasting cause that keeps it from the machine.
+pub(crate) fn publish(
     status: &mut TalosMachineStatus,
     facts: &Facts,
-    hash: &str,
-    boot: Option<String>,
+    update: &Update,
+    blocker: Option<&str>,
 ) {
-    let change = staged_change(facts, hash);
+    let hash = update.rendered.hash();
+    let change = pending_id(facts, update);
     let record = status.reboot.get_or_insert_default();
     if record.recorded_at.is_none() || has_rebooted(record, facts) {
-        record.boot_id = boot;
+        let boot = facts.running().and_then(|seen| seen.boot_id.clone());
+        record.boot_id = boot.or(record.boot_id.take());
         record.recorded_at = None;
         record.accepted_at = None;
     }
+    if record.config_hash.as_deref() != Some(hash) {
+        record.pending_since = Some(Time(truncate_to_seconds(facts.now)));
+    }
     record.config_hash = Some(hash.to_owned());
-    record.change = change;
-    record.automatic = None;
+    record.change = Some(change);
+    (record.parts, _) = Content::NOTHING.followed_by(update).into_stored();
+    record.blocked_by = blocker.map(|cause| bounded(cause, EXPLANATION_MAX));
 }
 
-/// Returns the ID of the change behind the configuration with this hash. If that configuration is
-/// staged already, the recorded ID stays, because an edit that does not alter it is no new change.
-pub(crate) fn staged_change(facts: &Facts, hash: &str) -> Option<String> {
-    let new = facts.update().map(Update::id);
+/// Returns the ID of a change that needs a reboot. If its configuration is pending already, the
+/// published ID stays, because a person may have declined or accepted that ID.
+pub(crate) fn pending_id(facts: &Facts, update: &Update) -> String {
     reboot_record(&facts.machine)
-        .filter(|record| record.config_hash.as_deref() == Some(hash))
+        .filter(|record| record.config_hash.as_deref() == Some(update.rendered.hash()))
         .and_then(|record| record.change.clone())
-        .or(new)
+        .unwrap_or_else(|| update.id())
 }
 
-/// Records that no configuration is staged for the next boot.
-pub(crate) fn unstage(status: &mut TalosMachineStatus) {
+/// Records that no change waits for a reboot.
+pub(crate) fn unpublish(status: &mut TalosMachineStatus) {
     status
         .reboot
         .take_if(|record| !is_active(record) && record.recorded_at.is_none());
     if let Some(record) = &mut status.reboot {
         record.config_hash = None;
         record.change = None;
+        record.parts.clear();
+        record.pending_since = None;
+        record.blocked_by = None;
         record.automatic = None;
     }
 }

@@ -4,10 +4,9 @@
 use super::defects::write_baseline;
 use super::judge::judge;
 use super::observation::Observation;
-use super::reboot::recorded_staged_hash;
 use super::send::{Call, Mode, Sent, on_send};
 use crate::config::configuration::Update;
-use crate::last_change::{ChangeState, LastChange};
+use crate::last_change::{ChangeState, LastChange, staged_hash};
 use crate::machines::conditions::derive_conditions;
 use crate::machines::{Facts, Settings};
 use ichor_crds::TalosMachineStatus;
@@ -49,7 +48,7 @@ pub(crate) fn record_update(
         Mode::Apply => false,
         Mode::TryNetwork | Mode::TryOnlyControlPlane => true,
         // This function also runs in every reconcile of a change that is already staged.
-        Mode::Stage => recorded_staged_hash(facts) != Some(update.rendered.hash()),
+        Mode::Stage => staged_hash(&facts.machine) != Some(update.rendered.hash()),
     };
     for status in [&mut *accepted, &mut announced] {
         if is_newly_staged_or_tried {
@@ -69,13 +68,14 @@ pub(crate) fn record_update(
     announced
 }
 
-/// Records that the machine has dropped its staged configuration.
-pub(crate) fn record_unstaging(
+/// Records that the staged configuration is withdrawn.
+pub(crate) fn record_withdrawal(
     status: &mut TalosMachineStatus,
     facts: &Facts,
     settings: &Settings,
 ) {
-    let sent = records_for_call(facts, Call::Unstage, settings);
+    let sent = records_for_call(facts, Call::Withdrawal, settings);
+    status.staged = None;
     sent.after.store(status);
     status.unsafe_to_reboot = None;
     derive_conditions(status, &facts.machine, facts.now);

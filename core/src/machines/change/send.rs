@@ -6,20 +6,21 @@
 
 use super::blame::{has_staged_edit, has_stayed_healthy, is_blamed, is_broken, is_down};
 use super::contact::Arrival;
-use super::judge::judge;
+use super::judge::{Judgement, judge};
 use super::observation::Observation;
 use crate::common::time::truncate_to_seconds;
 use crate::config::configuration::Update;
-use crate::last_change::{Content, Failure, LastChange, Record, Unproven};
+use crate::last_change::{ChangeState, Content, Failure, LastChange, Record, Unproven};
 use crate::machines::Trial;
 use ichor_crds::{FailedChange, Verdict};
+use ichor_machineconfig::Part;
 use std::time::Duration;
 
 /// The configuration that a machine is about to get.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Call<'a> {
     /// The running configuration, sent again to replace the staged one.
-    Unstage,
+    Withdrawal,
     /// A changed configuration.
     Update(&'a Update, Mode),
 }
@@ -54,10 +55,11 @@ pub(crate) enum SendTransition {
     /// The machine is broken, and the update replaces its whole change. Only the update's parts in
     /// the same sections are recorded, and they get a verdict of their own.
     Correction,
-    /// The machine is broken, and the update only reverts its change. The record ends.
+    /// The machine is broken, and the update only reverts its change. The record ends when the revert
+    /// takes effect.
     RevertOfFailure,
-    /// The machine drops its staged configuration. The record ends.
-    Discard,
+    /// Ichor withdraws the staged configuration. Only what the machine runs stays in the record.
+    Withdrawal,
 }
 
 /// The result of [`on_send`].
@@ -80,17 +82,14 @@ pub(super) fn on_send(
     trial: Trial,
     settle: Duration,
 ) -> Sent {
-    let (update, mode) = match call {
-        Call::Update(update, mode) => (update, mode),
-        Call::Unstage => {
-            return Sent {
-                transition: SendTransition::Discard,
-                before: last.record.clone(),
-                after: Record::default(),
-            };
-        }
-    };
     let judgement = judge(last, seen, trial, settle);
+    let Call::Update(update, mode) = call else {
+        return Sent {
+            transition: SendTransition::Withdrawal,
+            before: last.record.clone(),
+            after: without_staged_parts(last, judgement, seen),
+        };
+    };
     let earlier = match &judgement.record.change {
         // A record of whole sections has no values, so it cannot show what an update reverts. If
         // that change has not arrived, drop it: the update has all that the machine will get.
@@ -119,11 +118,34 @@ pub(super) fn on_send(
     }
 }
 
+/// Returns the record of a machine whose staged configuration is gone.
+fn without_staged_parts(last: &LastChange, judgement: Judgement, seen: &Observation<'_>) -> Record {
+    let is_staged = judgement.transition.state_after(last.state()) == ChangeState::Staged;
+    let mut record = judgement.record;
+    let Some(change) = &mut record.change else {
+        return record;
+    };
+    match seen.update() {
+        Some(update) if is_staged || has_staged_edit(last, seen) => {
+            change.content = change.content.running_before(update);
+        }
+        None if is_staged => change.content = Content::NOTHING,
+        Some(_) | None => {}
+    }
+    if is_staged {
+        change.staged_on = None;
+    }
+    if change.content.is_empty() {
+        return Record::default();
+    }
+    record
+}
+
 impl SendTransition {
     /// Whether the update goes to a machine whose change has failed, or is about to.
     pub(super) fn follows_failure(self) -> bool {
         match self {
-            Self::New | Self::Revert | Self::Discard => false,
+            Self::New | Self::Revert | Self::Withdrawal => false,
             Self::InRecovery | Self::BesideFailure | Self::Correction | Self::RevertOfFailure => {
                 true
             }
@@ -212,7 +234,7 @@ impl Sending<'_> {
         {
             content = content.missing_before(self.update);
         }
-        let content = self.with_tags_until_boot(content);
+        let content = self.with_outgoing_until_boot(content, Part::is_tag);
         if content.is_empty() {
             return self.revert(SendTransition::Revert, None);
         }
@@ -316,18 +338,46 @@ impl Sending<'_> {
         if !follows_revert && !follows_repair {
             content = content.limited_to_sections_of(&self.earlier);
         }
-        let content = self.with_tags_until_boot(content);
+        // The machine runs the failed parts until its boot. If they returned to the objects meanwhile,
+        // only the record would keep them from other machines.
+        let has_failed_parts = self.mode == Mode::Stage && !self.earlier.parts().is_empty();
+        if content.is_empty() && has_failed_parts {
+            return self.staged_revert();
+        }
+        let content = self.with_outgoing_until_boot(content, |_| true);
         if content.is_empty() {
             return self.revert(SendTransition::RevertOfFailure, Some(Verdict::Corrected));
         }
         self.start_new_record(SendTransition::Correction, content, Some(Verdict::Retrying))
     }
 
-    /// Keeps an unproven tag in the record while its revert or correction waits for a boot. Without
-    /// the record, the next render would take that tag for the machine's version, and stage it again.
-    fn with_tags_until_boot(&self, content: Content) -> Content {
+    /// Keeps in the record the parts that the machine runs, if it runs any.
+    fn staged_revert(&self) -> Sent {
+        let mut sent = self.revert(SendTransition::RevertOfFailure, Some(Verdict::Corrected));
+        let content = self.earlier.running_before(self.update);
+        if let Some(change) = &self.judged.change
+            && !content.is_empty()
+        {
+            // A correction may have been staged before, but what remains has arrived.
+            let is_pending = self.seen.contact.arrival(Some(change)) == Arrival::Pending;
+            sent.after.change = Some(Unproven {
+                content,
+                staged_on: change.staged_on.clone().filter(|_| !is_pending),
+                ..change.clone()
+            });
+        }
+        sent
+    }
+
+    /// Keeps the selected parts in the record while their revert or correction waits for a boot. Without
+    /// the record, the next render would take an unproven tag for the machine's version.
+    fn with_outgoing_until_boot(
+        &self,
+        content: Content,
+        selects: impl Fn(&Part) -> bool,
+    ) -> Content {
         if self.mode == Mode::Stage {
-            content.with_outgoing_tags(&self.earlier, self.update)
+            content.with_outgoing(&self.earlier, self.update, selects)
         } else {
             content
         }
@@ -374,6 +424,7 @@ impl Sending<'_> {
             content,
             recorded_at: Some(truncate_to_seconds(self.seen.now)),
             staged_on: None,
+            booted_at: None,
             replaces: None,
             is_undone: false,
         };
@@ -383,6 +434,7 @@ impl Sending<'_> {
             // new time would invalidate an accepted `tryAgain`, and would cause a write in each
             // reconcile.
             if let Some(staged) = &self.judged.change
+                && self.last.stage_purpose().is_some()
                 && staged.staged_on == change.staged_on
                 && staged.content.has_same_entries(&change.content)
             {
@@ -402,7 +454,7 @@ impl Sending<'_> {
         }
         change.content = change
             .content
-            .with_outgoing_tags(&self.earlier, self.update);
+            .with_outgoing(&self.earlier, self.update, Part::is_tag);
         change
     }
 }

@@ -17,8 +17,8 @@ pub(super) const REVERT: &str =
 pub(super) fn try_again(machine: &TalosMachine) -> Option<RiskyChange> {
     let unproven = LastChange::of(machine).record.change?;
     let recorded_at = unproven.recorded_at?;
-    // All machines stage a change in the same second. The name keeps the consent from covering the
-    // next machine that fails.
+    // Several machines may stage a change in the same second. The name keeps the consent from covering
+    // the next machine that fails.
     let value = if unproven.staged_on.is_some() {
         format!("{recorded_at} on {}", machine.name_any())
     } else {

@@ -8,6 +8,7 @@ use crate::config::configuration::Update;
 use crate::last_change::{ChangeState, LastChange, staged_hash, unproven_content};
 use crate::machines::{Facts, Settings, Upkeep};
 use ichor_machineconfig::Effect;
+use std::time::Duration;
 
 /// Returns the state that the change has after this reading.
 pub(crate) fn judged_state(facts: &Facts, settings: &Settings) -> ChangeState {
@@ -32,6 +33,17 @@ pub(crate) fn is_broken(facts: &Facts) -> bool {
     blame::is_broken(&last, &Observation::of(facts), facts.trial)
 }
 
+/// Returns for how long the machine has been healthy with its last change; `None` if it is down.
+pub(crate) fn healthy_for(facts: &Facts) -> Option<Duration> {
+    let seen = Observation::of(facts);
+    (!blame::is_down(&seen.contact, facts.trial)).then(|| seen.time_since(seen.healthy_since))
+}
+
+/// Whether the machine has been healthy with its running configuration for the settle time.
+pub(crate) fn has_stayed_healthy(facts: &Facts, settings: &Settings) -> bool {
+    blame::has_stayed_healthy(&Observation::of(facts), facts.trial, settings.settle)
+}
+
 /// Whether the machine has an edit of its recorded change for its next boot.
 pub(super) fn has_staged_edit(facts: &Facts) -> bool {
     blame::has_staged_edit(&LastChange::of(&facts.machine), &Observation::of(facts))
@@ -40,9 +52,8 @@ pub(super) fn has_staged_edit(facts: &Facts) -> bool {
 /// Whether an update would repeat what was undone on this machine, so that it needs `tryAgain`
 /// [repair-by-hand-wins].
 ///
-/// After an edit of an undone part, the machine may get the other parts again, because its trial
-/// keeps all other machines waiting. A staged change has no trial: the others would stage it, too,
-/// and the reboot policy would begin with a control plane.
+/// After an edit of an undone part, the machine may get the other parts again, but only with a trial.
+/// Without one, the reboot policy could begin with any other machine.
 pub(crate) fn repeats_undone(facts: &Facts, update: &Update) -> bool {
     let Some(content) = unproven_content(&facts.machine) else {
         return false;

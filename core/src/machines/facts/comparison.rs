@@ -35,8 +35,10 @@ pub enum DryRun {
     AppliesLive,
     /// Talos would reboot the machine for it.
     NeedsReboot,
-    /// Talos rejected it, or did not answer, with this error.
+    /// Talos rejected it with this error.
     Failed(String),
+    /// Talos did not respond, for this reason.
+    Unanswered(String),
 }
 
 /// The configuration that a machine runs, compared with the rendered one.

@@ -6,9 +6,10 @@ use crate::config::configuration::Rendered;
 use crate::config::links::Links;
 use crate::git::pruned::Count;
 use crate::last_change::ServerKind;
-use crate::machines::testing::OpenTest;
+use crate::machines::change::claims::PartClaim;
 use crate::talos::controllers::Subnets;
 use crate::talos::volumes::Volumes;
+use ichor_crds::DeliveryRequest;
 use k8s_openapi::jiff::Timestamp;
 use std::fmt;
 use std::time::Duration;
@@ -66,8 +67,8 @@ pub struct Others {
     /// The machines of the cluster whose change has failed or is being tried. The gate checks each
     /// change against them.
     pub unsettled: Vec<Stored>,
-    /// The changes that machines of the cluster are testing.
-    pub tests: Vec<OpenTest>,
+    /// The unproven parts that other machines of the cluster have staged or test.
+    pub claims: Vec<PartClaim>,
 }
 
 impl Others {
@@ -107,7 +108,7 @@ pub struct Requests {
     pub is_awaited: bool,
     /// Whether the `actor` has recorded a call that stops the machine, such as a reboot or a reset.
     pub was_told_to_stop: bool,
-    /// If the `actor` is a reboot, the ID of the boot on which it sent the reboot. Once the boot ID
+    /// If the `actor` reboots the machine, the ID of the boot on which it sent the reboot. Once the boot ID
     /// differs, the request only waits for the machine to become healthy.
     pub rebooted_on: Option<String>,
     /// Whether a completed power-off has ended the boot in the machine's status.
@@ -123,8 +124,19 @@ pub struct Requests {
     pub restore_awaits_endpoint: bool,
     /// The name of an operation that is working on another control plane.
     pub operation_beside: Option<String>,
-    /// Whether a rollout has the machine in progress, and waits before it boots the staged change.
-    pub waits_before_boot: bool,
+    /// Whether the `actor` is a reboot or an upgrade of Talos.
+    pub is_reboot: bool,
+    /// Whether an operation is about to reboot the machine.
+    pub reboot: RebootRequest,
+}
+
+/// What an operation has stored just before the reboot of a machine [send-with-reboot].
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct RebootRequest {
+    /// The request to stage the pending change, until the reboot is recorded.
+    pub delivery: Option<DeliveryRequest>,
+    /// The ID of the boot on which the reboot is recorded, unless the operation has failed since.
+    pub recorded_on: Option<String>,
 }
 
 /// What the patches, storages and secrets of a machine's cluster declare.
@@ -163,6 +175,8 @@ pub struct Ages {
     pub tried: Duration,
     /// For how long some volume has not worked, counted from the last boot or change at most.
     pub volumes_unready: Duration,
+    /// For how long the machine has run another configuration than when Ichor staged its change.
+    pub foreign_try: Duration,
 }
 
 /// The checks that a reconcile makes only when a rule asks for them. A failed check has a value of

@@ -361,7 +361,7 @@ impl Facts {
     }
 
     /// Returns the result of a comparison that was just made.
-    pub(super) fn update(&self) -> Option<&Update> {
+    pub(crate) fn update(&self) -> Option<&Update> {
         self.upkeep.as_ref()?.update()
     }
 

@@ -29,7 +29,7 @@ fn is_spared(machine: &TalosMachine) -> bool {
     let is_held =
         offers_try_again || ready(machine).is_some_and(|ready| ready.reason == NETWORK_TRY_FAILED);
     let last = LastChange::of(machine);
-    is_held && last.state() == ChangeState::Settled && last.reboot.is_none() && last.tried.is_none()
+    is_held && last.state() == ChangeState::Settled && last.staged.is_none() && last.tried.is_none()
 }
 
 #[cfg(test)]

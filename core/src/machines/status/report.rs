@@ -2,14 +2,15 @@
 //! time of the next reconcile.
 
 use crate::Next;
-use crate::earlier::change::forget_ended_change;
+use crate::earlier::change::{forget_ended_change, forget_unsafe_stage};
 use crate::last_change::ChangeState;
-use crate::machines::change::{defects, gate, reboot, record};
+use crate::machines::change::{defects, reboot, record, stage, verdict};
 use crate::machines::conditions::derive_conditions;
 use crate::machines::facts::{Facts, Trial};
 use crate::machines::health::{api_server, readiness, volumes};
 use crate::machines::hold::Hold;
 use crate::machines::joining::bootstrap;
+use crate::machines::upkeep::delivery;
 use crate::machines::{Settings, status};
 use ichor_crds::conditions::{STALLED, machine as reason};
 use ichor_crds::{TalosClusterStatus, TalosMachineStatus};
@@ -92,7 +93,9 @@ pub(crate) fn report(
     let state = record::record_reading(&mut status, facts, settings);
     defects::write_defects(&mut status, facts);
     volumes::set_volume_condition(&mut status, facts, settings);
-    gate::write_boot_safety(&mut status, facts, state);
+    stage::forget_ended_stage(&mut status, facts, state);
+    delivery::forget_ended_request(&mut status, facts);
+    forget_unsafe_stage(&mut status);
     forget_ended_change(&mut status);
     derive_conditions(&mut status, &facts.machine, facts.now);
     // A converged machine is read again, "so an unreachable node ends up Ready=False"
@@ -101,7 +104,13 @@ pub(crate) fn report(
         Trial::Watched(again) => again,
         _ if facts.is_with_reboot_policy() => settings.watch,
         // A change that came with a boot has no trial, so poll until it is proven or has failed.
-        _ if state == ChangeState::Settling || state.is_judged() => settings.settle,
+        _ if state == ChangeState::Settling || state.is_judged() => {
+            let healthy_for = verdict::healthy_for(facts).unwrap_or_default();
+            let left = settings.settle.checked_sub(healthy_for);
+            left.map_or(settings.settle, |left| {
+                left.max(settings.watch.min(settings.settle))
+            })
+        }
         Trial::Passed | Trial::Failed => settings.probe,
     };
     // A hold, a verdict or the end of a try may be waiting for the edits to stop. If so, reconcile
@@ -113,9 +122,18 @@ pub(crate) fn report(
     } else {
         None
     };
-    let earlier_deadlines = [edits_end_in, volumes::grace_period_left(facts, settings)]
-        .into_iter()
-        .flatten();
+    // An operation waits for the response, and then for the verdict. A stage must not outlast its request.
+    let reboot = &facts.requests.reboot;
+    let is_delivering =
+        reboot.delivery.is_some() || (reboot.recorded_on.is_some() && state == ChangeState::Staged);
+    let delivery_poll = is_delivering.then_some(settings.watch);
+    let earlier_deadlines = [
+        edits_end_in,
+        delivery_poll,
+        volumes::grace_period_left(facts, settings),
+    ]
+    .into_iter()
+    .flatten();
     let next = match hold.map_or(Next::After(again), |hold| hold.next) {
         Next::After(later) => Next::After(earlier_deadlines.fold(later, Duration::min)),
         Next::OnEvent => Next::OnEvent,

@@ -11,8 +11,8 @@ use crate::common::time::{elapsed, truncate_to_seconds};
 use crate::config::configuration::Update;
 use crate::last_change::{ChangeState, Failure, has_failed_try, try_record};
 use crate::machines::change::defects::{Usability, may_keep_old_pods, usability, write_defects};
-use crate::machines::change::reboot::{postpone, unstage};
-use crate::machines::change::record::{record_unstaging, record_update};
+use crate::machines::change::reboot::{postpone, unpublish};
+use crate::machines::change::record::record_update;
 use crate::machines::change::send::Mode;
 use crate::machines::change::text::in_patches;
 use crate::machines::change::tries::{
@@ -166,24 +166,6 @@ fn has_new_kubelet(facts: &Facts, settings: &Settings) -> bool {
     elapsed(since, facts.now) >= needed && has_ready_node(facts)
 }
 
-/// Plans to drop the staged configuration of a machine. Talos has no call for that, so Ichor sends
-/// the running configuration again.
-pub(super) fn drop_staged<C>(
-    facts: &Facts,
-    connection: C,
-    mut report: Report,
-    settings: &Settings,
-) -> ConfirmPlan<C> {
-    unstage(&mut report.status);
-    record_unstaging(&mut report.status, facts, settings);
-    report.next = Next::After(settings.watch);
-    ConfirmPlan {
-        connection,
-        hash: running_hash(facts).unwrap_or_default().to_owned(),
-        report,
-    }
-}
-
 /// Plans the confirmation of a try; `None` if it cannot be confirmed yet. The machine must run the
 /// tried configuration and work with it. The connection must have been made after `try_delay`,
 /// because Talos changes the network only after it has responded.
@@ -222,7 +204,8 @@ pub(in crate::machines) fn confirm<C>(
     status.applied_hash = Some(hash.clone());
     status.applied_at = Some(Time(truncate_to_seconds(now)));
     status.network_try = None;
-    unstage(&mut status);
+    status.staged = None;
+    unpublish(&mut status);
     if let Some(address) = facts.moved_to {
         record_address(&mut status, machine, address);
     }

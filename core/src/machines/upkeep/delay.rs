@@ -1,10 +1,11 @@
 //! Builds the reports for a machine whose planned change cannot be made now.
 
-use super::rules::{awaited_operation, gate_hold};
+use super::plan::report_hold;
+use super::rules::awaited_operation;
 use crate::MachineExt as _;
 use crate::last_change::ChangeState;
+use crate::machines::change::reboot::postpone;
 use crate::machines::hold::Hold;
-use crate::machines::status::report::report;
 use crate::machines::{Facts, Report, Settings, rules};
 use crate::talos::halt::Wait;
 use crate::talos::membership::{is_running, ready};
@@ -25,8 +26,7 @@ const OBSOLETE_REASONS: [&str; 4] = [
 pub fn report_wait(facts: &Facts, wait: Wait, settings: &Settings) -> Report {
     let health = rules::health(facts, settings);
     let hold = Hold::time(wait.reason, wait.message, settings.recheck);
-    let hold = with_health(health.as_ref(), hold);
-    report(facts, Some(&hold), health.is_none(), settings)
+    report_hold(facts, health.as_ref(), &hold, settings)
 }
 
 /// Builds the report for a machine that did not accept its configuration: "node busy or restarting"
@@ -43,17 +43,6 @@ pub fn report_operation(facts: &Facts, operation: &str, settings: &Settings) -> 
     report_wait(facts, Wait::new(hold.reason, hold.message), settings)
 }
 
-/// Builds the report for a machine whose update the gate holds; `None` if it does not. The reboot of
-/// another machine may be found only after the record of the change has been stored.
-pub fn report_gate(facts: &Facts, settings: &Settings) -> Option<Report> {
-    let hold = gate_hold(facts, settings)?;
-    Some(report_wait(
-        facts,
-        Wait::new(hold.reason, hold.message),
-        settings,
-    ))
-}
-
 /// Changes the report of a machine whose Node did not get its labels and taints.
 pub fn report_node_failure(
     facts: &Facts,
@@ -63,9 +52,13 @@ pub fn report_node_failure(
 ) -> Report {
     // A change that awaits acceptance stays visible: it may be what repairs the Kubernetes API.
     if report.status.awaiting_acceptance.is_empty() {
-        let matched_at = report.status.matched_at;
+        let decided = report.status;
         report = report_wait(facts, Wait::new(KUBERNETES_UNAVAILABLE, why), settings);
-        report.status.matched_at = matched_at;
+        report.status.matched_at = decided.matched_at;
+        // A reboot without a drain may be what repairs the Kubernetes API, too.
+        report.status.reboot = decided.reboot;
+        report.status.delivery = decided.delivery;
+        postpone(&mut report.status);
     }
     // Keep the old `observedGeneration`, because the labels and taints of this spec are not
     // applied.

@@ -1,27 +1,32 @@
 //! Turns the next step for a running machine into a plan.
 
-use super::confirmation::{self, ConfirmPlan};
 use super::delay::{report_turn, with_health};
 use super::order::turn;
 use super::reboot::{awaited_reboot_hold, is_automatic};
 use super::rollout::{Rollout, Turn};
 use super::rules::{Step, converged, gives_way, step};
+use super::staging::{self, WithdrawalPlan};
+use super::{confirmation, delivery};
 use crate::Next;
 use crate::common::time::truncate_to_seconds;
 use crate::config::configuration::{Rendered, Update};
-use crate::machines::change::contact::{Arrival, arrival};
-use crate::machines::change::reboot::{note_staged, recorded_staged_hash, unstage};
+use crate::last_change::staged_hash;
+use crate::machines::change::reboot::{is_published, publish, unpublish};
 use crate::machines::change::record::record_update;
 use crate::machines::change::send::Mode;
+use crate::machines::change::stage::note_stage;
 use crate::machines::health::readiness::unhealthy_hold;
-use crate::machines::hold::Hold;
-use crate::machines::hold::set_ready;
+use crate::machines::hold::{Hold, Outlook, set_ready};
 use crate::machines::status::report::{Report, report};
-use crate::machines::{Facts, Settings, Upkeep};
+use crate::machines::{Comparison, DryRun, Facts, Settings};
 use crate::talos::calls::Answer;
 use crate::talos::membership::has_joined;
 use ichor_crds::conditions::machine as reason;
-use ichor_crds::{TalosMachine, TalosMachineStatus};
+use ichor_crds::text::bounded;
+use ichor_crds::{
+    DeliveryOutcome, EXPLANATION_MAX, StagePurpose, StageState, TalosMachine, TalosMachineStatus,
+};
+use ichor_machineconfig::Effect;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use std::time::{Duration, Instant};
 
@@ -33,12 +38,11 @@ pub enum Change<C> {
     /// Send a changed configuration.
     Apply(Box<ApplyPlan<C>>),
     /// Replace the staged configuration with the running one.
-    Drop(Box<ConfirmPlan<C>>),
+    Withdraw(Box<WithdrawalPlan<C>>),
 }
 
 /// A changed configuration for a machine, with `C` as the connection on which the machine was just read [same-connection].
 #[derive(Debug)]
-#[allow(clippy::struct_excessive_bools, reason = "they are independent")]
 pub struct ApplyPlan<C> {
     /// The connection.
     pub connection: C,
@@ -47,9 +51,6 @@ pub struct ApplyPlan<C> {
     /// Whether the operations are read after the record is stored, and one on another control plane takes precedence
     /// [one-control-plane-at-a-time].
     pub gives_way: bool,
-    /// Whether the operations are read after the record is stored, and one that reboots another machine into the same change takes
-    /// precedence [one-test-at-a-time].
-    pub checks_reboots: bool,
     /// The configuration.
     pub configuration: Rendered,
     /// Whether the machine must use it only after its next boot.
@@ -71,7 +72,6 @@ impl<C> ApplyPlan<C> {
         let Some(turn) = &self.turn else { return };
         // The others follow a machine that has checked it.
         self.checks_cluster = rollout.is_alone(&turn.machine);
-        self.checks_reboots = rollout.is_alone(&turn.machine);
         // No machine waits for one of the thousands of workers that get a proven change. Only a try needs its record first, and an early check.
         if rollout.is_follower(&turn.machine) && self.timeout.is_none() {
             self.announced = None;
@@ -109,37 +109,141 @@ pub(in crate::machines) fn decide<C>(
     } else {
         Step::Nothing
     };
+    if let Step::Stage(update, purpose) = step {
+        return stage(facts, to, update, purpose, health, settings);
+    }
+    if let Step::Staged(update, purpose) = step {
+        return Change::None(Box::new(staged(facts, update, purpose, health, settings).1));
+    }
+    if staged_hash(&facts.machine).is_some() {
+        let report = report_without_call(facts, &step, health, settings);
+        let hold = match &step {
+            Step::Wait(hold) => Some(hold),
+            _ => None,
+        };
+        if staging::must_withdraw(&report.status, facts, hold, settings) {
+            let plan = staging::withdrawal(facts, to, report, settings);
+            return Change::Withdraw(Box::new(plan));
+        }
+    }
     match step {
         Step::Apply(update) => match confirmation::try_timeout(facts, update, settings) {
             Some(timeout) => try_out(facts, to, update, timeout, health, settings),
             None => apply(facts, to, update, health, settings),
         },
-        Step::Stage(update) => stage(facts, to, update, health, settings),
-        Step::Staged(update) => Change::None(Box::new(staged(facts, update, health, settings).1)),
         Step::Turn(waited) => Change::None(Box::new(report_turn(facts, waited, settings))),
-        Step::Drop(hold) => {
-            let report = report(facts, Some(&with_health(health, hold)), runs, settings);
-            Change::Drop(Box::new(confirmation::drop_staged(
-                facts, to, report, settings,
-            )))
-        }
-        Step::Wait(hold) => {
-            let hold = with_health(health, hold);
-            Change::None(Box::new(report(facts, Some(&hold), runs, settings)))
-        }
-        Step::Nothing => {
-            let mut report = report(facts, health, runs, settings);
-            // From now on, a difference is a change, and not a patch that a restore has yet to bring [accept-risky-changes] [corrections-wait].
-            if converged(facts).is_some() {
-                let now = Time(truncate_to_seconds(facts.now));
-                report.status.matched_at.get_or_insert(now);
-            }
-            if runs {
-                settle(&mut report.status, facts);
-            }
-            Change::None(Box::new(report))
+        step => Change::None(Box::new(report_without_call(
+            facts, &step, health, settings,
+        ))),
+    }
+}
+
+/// Builds the report for a machine that gets no update in this reconcile.
+fn report_without_call(
+    facts: &Facts,
+    step: &Step<'_>,
+    health: Option<&Hold>,
+    settings: &Settings,
+) -> Report {
+    match step {
+        Step::Nothing => at_rest(facts, health, settings),
+        Step::Wait(hold) => report_hold(facts, health, hold, settings),
+        Step::Pending(update) => pending(facts, update, None, health, settings),
+        Step::Turn(_) | Step::Apply(_) | Step::Stage(..) | Step::Staged(..) => {
+            let text = "Ichor first withdraws the configuration that it has staged";
+            let hold = Hold::time(reason::CHANGE_PENDING, text, settings.watch);
+            report_hold(facts, health, &hold, settings)
         }
     }
+}
+
+/// Builds the report for a machine that runs the desired configuration, or that is left alone.
+fn at_rest(facts: &Facts, health: Option<&Hold>, settings: &Settings) -> Report {
+    let mut report = report(facts, health, health.is_none(), settings);
+    let status = &mut report.status;
+    // From now on, a difference is a change, and not a patch that a restore has yet to bring [accept-risky-changes] [corrections-wait].
+    if converged(facts).is_some() {
+        let now = Time(truncate_to_seconds(facts.now));
+        status.matched_at.get_or_insert(now);
+    }
+    match health {
+        Some(hold) if may_need_reboot(facts) => {
+            delivery::respond_to_hold(status, facts, hold, settings);
+        }
+        Some(_) | None => {
+            if facts.upkeep.is_some() {
+                unpublish(status);
+            }
+            delivery::respond_without_change(status, facts, settings);
+        }
+    }
+    report
+}
+
+/// Builds the report for a machine whose change is held. A change that needs a reboot is published
+/// nevertheless, so that a plan shows what keeps it from the machine.
+pub(super) fn report_hold(
+    facts: &Facts,
+    health: Option<&Hold>,
+    hold: &Hold,
+    settings: &Settings,
+) -> Report {
+    let shown = with_health(health, hold.clone());
+    let mut report = report(facts, Some(&shown), health.is_none(), settings);
+    let status = &mut report.status;
+    let is_commit_whole = facts.objects.edits_end_in.is_none();
+    if is_commit_whole && !may_need_reboot(facts) {
+        if facts.upkeep.is_some() {
+            unpublish(status);
+        }
+        delivery::respond_without_change(status, facts, settings);
+        return report;
+    }
+    // Operations wait for the end of a pause by themselves. They then go on before this status changes.
+    let blocks = hold.outlook == Outlook::Lasts && hold.reason != reason::PAUSED;
+    let blocker = blocks.then_some(hold.message.as_str());
+    let has_passed_dry_run = facts.upkeep.iter().any(|upkeep| {
+        matches!(
+            upkeep.dry_run,
+            Some(DryRun::AppliesLive | DryRun::NeedsReboot)
+        )
+    });
+    match facts.update() {
+        Some(update) if is_commit_whole && (blocker.is_some() || has_passed_dry_run) => {
+            publish(status, facts, update, blocker);
+        }
+        Some(_) => {}
+        None => {
+            if let Some(record) = &mut status.reboot
+                && record.config_hash.is_some()
+                && let Some(cause) = blocker
+            {
+                record.blocked_by = Some(bounded(cause, EXPLANATION_MAX));
+            }
+        }
+    }
+    // The reboot policy has drained the machine. It waits for the response instead of skipping it.
+    let stays_due = facts.requests.reboot.delivery.is_some()
+        && hold.outlook != Outlook::Lasts
+        && facts
+            .update()
+            .is_some_and(|update| is_published(facts, update) || has_passed_dry_run);
+    if stays_due && let Some(record) = &mut status.reboot {
+        record.automatic = is_automatic(facts, settings).then_some(true);
+    }
+    delivery::respond_to_hold(status, facts, hold, settings);
+    report
+}
+
+/// Whether the machine has a change that needs a reboot, or the comparison does not show that.
+fn may_need_reboot(facts: &Facts) -> bool {
+    facts.upkeep.iter().any(|upkeep| match &upkeep.comparison {
+        Comparison::Update(update) => {
+            !update.differences.is_empty() && upkeep.effect() == Effect::Reboot
+        }
+        Comparison::Unreadable | Comparison::NotRendered(_) => true,
+        Comparison::Unchanged | Comparison::Waits(_) => false,
+    })
 }
 
 /// Whether a new configuration might repair an unhealthy machine. In its first boot, a machine is left alone until it is stuck.
@@ -163,7 +267,8 @@ fn apply<C>(
     let has_drifted = status.applied_hash.as_deref() == Some(hash);
     status.applied_hash = Some(hash.to_owned());
     status.applied_at = Some(Time(truncate_to_seconds(facts.now)));
-    unstage(status);
+    status.staged = None;
+    unpublish(status);
     let announced = record_update(status, facts, update, Mode::Apply, settings);
     let (machine, now) = (&facts.machine, facts.now);
     if health.is_none()
@@ -183,7 +288,6 @@ fn apply<C>(
     Change::Apply(Box::new(ApplyPlan {
         connection: to,
         checks_cluster: true,
-        checks_reboots: false,
         gives_way: gives_way(facts, update, settings),
         configuration: update.rendered.clone(),
         staged: false,
@@ -208,7 +312,6 @@ fn try_out<C>(
     Change::Apply(Box::new(ApplyPlan {
         connection: to,
         checks_cluster: true,
-        checks_reboots: false,
         gives_way: gives_way(facts, update, settings),
         configuration: update.rendered.clone(),
         staged: false,
@@ -223,55 +326,59 @@ fn stage<C>(
     facts: &Facts,
     to: C,
     update: &Update,
+    purpose: StagePurpose,
     health: Option<&Hold>,
     settings: &Settings,
 ) -> Change<C> {
-    let (mut status, report) = staged(facts, update, health, settings);
-    let hash = update.rendered.hash();
-    let announced = (recorded_staged_hash(facts) != Some(hash)
-        || Some(&status) != facts.machine.status.as_ref())
-    .then(|| {
-        // Without a boot ID, the record does not mark the configuration as accepted.
-        note_staged(&mut status, facts, hash, None);
-        status
-    });
+    let (mut announced, report) = staged(facts, update, purpose, health, settings);
+    note_stage(&mut announced, facts, update, purpose, StageState::Recorded);
+    announced
+        .delivery
+        .take_if(|it| it.outcome == DeliveryOutcome::Staged);
     Change::Apply(Box::new(ApplyPlan {
         connection: to,
         checks_cluster: true,
-        checks_reboots: false,
         gives_way: false,
         configuration: update.rendered.clone(),
         staged: true,
         timeout: None,
-        announced,
+        announced: Some(announced),
         turn: None,
         report,
     }))
 }
 
-/// Returns the status with the record of a configuration for the next boot, and the report for after the machine has accepted it.
+/// Returns the status with the record of the change, and the report for after the machine has saved it.
 fn staged(
     facts: &Facts,
     update: &Update,
+    purpose: StagePurpose,
     health: Option<&Hold>,
     settings: &Settings,
 ) -> (TalosMachineStatus, Report) {
-    let hold = with_health(health, awaited_reboot_hold(facts, update, settings));
-    let mut report = report(facts, Some(&hold), health.is_none(), settings);
-    let boot = facts.running().and_then(|seen| seen.boot_id.clone());
-    let announced = record_update(&mut report.status, facts, update, Mode::Stage, settings);
-    note_staged(&mut report.status, facts, update.rendered.hash(), boot);
-    report.status.reboot.get_or_insert_default().automatic =
-        is_automatic(facts, settings).then_some(true);
+    let mut report = pending(facts, update, Some(purpose), health, settings);
+    let status = &mut report.status;
+    let announced = record_update(status, facts, update, Mode::Stage, settings);
+    note_stage(status, facts, update, purpose, StageState::Saved);
+    delivery::respond_staged(status, facts);
     (announced, report)
 }
 
-/// A machine that runs the desired configuration needs no reboot.
-fn settle(status: &mut TalosMachineStatus, facts: &Facts) {
-    let rendered = facts.upkeep.as_ref().and_then(Upkeep::converged);
-    // After a revert, the record stays until the staged configuration is replaced. A pause or an operation may delay that.
-    let is_still_staged = converged(facts).is_none() && arrival(facts) == Arrival::Pending;
-    if rendered.is_some() && !is_still_staged && !facts.is_with_reboot_policy() {
-        unstage(status);
-    }
+/// Builds the report for a machine whose change waits only for its reboot.
+fn pending(
+    facts: &Facts,
+    update: &Update,
+    purpose: Option<StagePurpose>,
+    health: Option<&Hold>,
+    settings: &Settings,
+) -> Report {
+    let hold = with_health(
+        health,
+        awaited_reboot_hold(facts, update, purpose, settings),
+    );
+    let mut report = report(facts, Some(&hold), health.is_none(), settings);
+    publish(&mut report.status, facts, update, None);
+    report.status.reboot.get_or_insert_default().automatic =
+        is_automatic(facts, settings).then_some(true);
+    report
 }

@@ -1,15 +1,18 @@
-//! Decides whether the reboot policy or a person reboots a machine that has staged its
-//! configuration, and reports what the machine waits for.
+//! Decides whether the reboot policy or a person reboots a machine whose change is pending, and reports
+//! what the machine waits for.
 
-use super::rules::{needs_repair, stopped_control_planes};
+use super::rules::{actor_hold, needs_repair, stopped_control_planes};
 use crate::config::configuration::Update;
+use crate::config::risks;
 use crate::earlier::change::may_have_inherited_change;
-use crate::machines::change::reboot::{staged_change, was_requested};
+use crate::machines::change::acceptance::accept_command;
+use crate::machines::change::reboot::{pending_id, was_requested};
 use crate::machines::hold::Hold;
 use crate::machines::{Facts, RebootProgress, Settings, is_rolling};
 use crate::talos::membership::has_joined;
 use crate::{HasConditions as _, MachineExt as _};
 use ichor_crds::conditions::{ETCD_HAS_LEADER, machine as reason};
+use ichor_crds::{Acceptance, StagePurpose, TalosMachine};
 use kube::ResourceExt as _;
 
 /// Whether the reboot policy may reboot the machine. The machine must have joined its cluster,
@@ -24,7 +27,7 @@ pub(super) fn is_automatic(facts: &Facts, settings: &Settings) -> bool {
         && !is_only_suspected(facts)
 }
 
-/// Whether the change is staged only because another machine rebooted right after getting it. That
+/// Whether the change is pending only because another machine rebooted right after getting it. That
 /// is no proof that the change needs a reboot: a person may have restarted that machine.
 fn is_only_suspected(facts: &Facts) -> bool {
     facts
@@ -41,23 +44,40 @@ fn keeps_quorum(facts: &Facts, settings: &Settings) -> bool {
     // work. The operation asks etcd again before it reboots the machine.
     let is_repair = needs_repair(facts, settings) && !may_have_inherited_change(&facts.machine);
     !is_one_of_two
-        && stopped_control_planes(facts).all(|other| {
-            let leader = other.condition(ETCD_HAS_LEADER);
-            is_repair
-                && other.stage() == Some("running")
-                && leader.is_some_and(|leader| leader.status == "True")
-        })
+        && stopped_control_planes(facts).all(|other| is_repair && has_working_member(other))
 }
 
-/// Returns the hold of a machine that has staged its configuration and waits for the reboot.
-pub(super) fn awaited_reboot_hold(facts: &Facts, update: &Update, settings: &Settings) -> Hold {
-    if !is_automatic(facts, settings) {
-        return reboot_required(facts, update, settings);
+fn has_working_member(control_plane: &TalosMachine) -> bool {
+    let leader = control_plane.condition(ETCD_HAS_LEADER);
+    control_plane.stage() == Some("running") && leader.is_some_and(|leader| leader.status == "True")
+}
+
+/// Returns the hold of a machine whose change waits for the reboot. `purpose` says why the change is
+/// staged, if it is.
+pub(super) fn awaited_reboot_hold(
+    facts: &Facts,
+    update: &Update,
+    purpose: Option<StagePurpose>,
+    settings: &Settings,
+) -> Hold {
+    let has_rebooted = facts.requests.rebooted_on.is_some()
+        && facts.requests.rebooted_on.as_ref()
+            != facts.running().and_then(|seen| seen.boot_id.as_ref());
+    if !facts.is_with_reboot_policy()
+        && !has_rebooted
+        && let Some(hold) = actor_hold(facts, settings)
+    {
+        return hold;
     }
-    let change = staged_change(facts, update.rendered.hash());
+    if stopped_control_planes(facts).any(|other| !has_working_member(other)) {
+        return reboot_forbidden(facts, update, purpose, settings);
+    }
+    if !is_automatic(facts, settings) {
+        return reboot_required(facts, update, purpose, settings);
+    }
     match &facts.requests.policy_reboot {
-        RebootProgress::Deleted(changes) if change.is_some_and(|id| changes.contains(&id)) => {
-            reboot_required(facts, update, settings)
+        RebootProgress::Deleted(changes) if changes.contains(&pending_id(facts, update)) => {
+            reboot_required(facts, update, purpose, settings)
         }
         RebootProgress::None | RebootProgress::Deleted(_) => {
             let text = "the new configuration requires a reboot, which the reboot policy starts";
@@ -85,15 +105,56 @@ pub(super) fn awaited_reboot_hold(facts: &Facts, update: &Update, settings: &Set
     }
 }
 
+/// Returns the hold `RebootRequired` of a control plane that Ichor does not reboot, because another member
+/// of etcd is unhealthy. The change may be the repair of both, so a person must be able to boot it.
+fn reboot_forbidden(
+    facts: &Facts,
+    update: &Update,
+    purpose: Option<StagePurpose>,
+    settings: &Settings,
+) -> Hold {
+    let why = "the new configuration requires a reboot, but Ichor reboots no control plane while another member of etcd is unhealthy";
+    let restart = "restart the machine with talosctl or its power button";
+    let changed = update.changed_paths();
+    let (text, awaits) = match (purpose, &facts.cluster) {
+        (None, Ok(cluster)) => (
+            format!(
+                "{why}. If this change is the repair, let Ichor stage it ({}), and {restart}. Changed settings: {changed}",
+                accept_command(cluster)
+            ),
+            vec![risks::change(
+                Acceptance::STAGE,
+                &pending_id(facts, update),
+                None,
+            )],
+        ),
+        (Some(_), _) | (None, Err(_)) => (
+            format!("{why}. The change is staged, so {restart}. Changed settings: {changed}"),
+            Vec::new(),
+        ),
+    };
+    Hold {
+        awaits,
+        ..Hold::person(reason::REBOOT_REQUIRED, text).with_recheck(settings.probe)
+    }
+}
+
 /// Returns the hold `RebootRequired`, which asks a person to reboot the machine (record 0060).
-fn reboot_required(facts: &Facts, update: &Update, settings: &Settings) -> Hold {
+fn reboot_required(
+    facts: &Facts,
+    update: &Update,
+    purpose: Option<StagePurpose>,
+    settings: &Settings,
+) -> Hold {
     let why = if was_requested(facts) {
         "Ichor requested a reboot, but the machine kept running. Reboot it"
     } else if is_only_suspected(facts) {
-        "another machine restarted right after it got this change, so the change is staged, and no policy reboots for it. If it has crashed that \
-         machine, revert it. Otherwise, reboot"
+        "another machine restarted right after it got this change, so the change waits for a reboot, which no policy starts. If it has crashed \
+         that machine, revert it. Otherwise, reboot"
     } else if facts.cluster.as_ref().is_ok_and(is_rolling) && !keeps_quorum(facts, settings) {
         "the new configuration requires a reboot, during which etcd has no quorum. Reboot the machine"
+    } else if purpose.is_some() {
+        "the new configuration is staged, and requires a reboot. Reboot the machine"
     } else {
         "the new configuration requires a reboot. Reboot the machine"
     };

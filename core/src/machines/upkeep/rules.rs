@@ -1,30 +1,33 @@
 //! The rules for the configuration of a running machine, in the order in which they apply. Most reasons come from record 0060.
 
-use super::confirmation;
+use super::{confirmation, delivery, staging};
 use crate::MachineExt as _;
 use crate::common::text::{LINE_MAX, listed, shorten};
 use crate::common::version::{Minor, too_old};
 use crate::config::assessment::is_install_disk;
 use crate::config::configuration::{Rendered, Update};
 use crate::config::risks;
-use crate::earlier::change::is_staged_on;
-use crate::last_change::{ChangeState, has_failed_try, reboot_record, unproven_content};
+use crate::last_change::{
+    ChangeState, has_failed_try, reboot_record, staged_hash, unproven_content,
+};
 use crate::machines::change::contact::{Arrival, arrival};
 use crate::machines::change::reboot::{
-    is_rebooting, next_hash, recorded_staged_hash, was_requested,
+    is_published, is_reboot_recorded, is_rebooting, was_requested,
 };
+use crate::machines::change::stage::next_hash;
 use crate::machines::change::text::in_patches;
 use crate::machines::change::verdict::{
-    is_silent_or_unhealthy, judged_state, may_have_staged_repair,
+    has_stayed_healthy, is_broken, is_silent_or_unhealthy, judged_state, may_have_staged_repair,
 };
 use crate::machines::change::{acceptance, commit, defects, gate, tries};
-use crate::machines::hold::Hold;
+use crate::machines::hold::{Hold, Outlook};
 use crate::machines::{
-    Comparison, DryRun, Facts, Settings, Stored, Trial, Upkeep, configures_machines, inside, rules,
+    Comparison, DryRun, Facts, Outcome, Settings, Stored, Trial, Upkeep, configures_machines,
+    inside, rules,
 };
 use crate::talos::membership::{is_configured, is_locked_out, is_running, ready};
 use ichor_crds::conditions::machine as reason;
-use ichor_crds::{DriftPolicy, TalosMachine};
+use ichor_crds::{DriftPolicy, StagePurpose, TalosMachine};
 use ichor_machineconfig::Effect;
 use std::time::Duration;
 
@@ -35,16 +38,16 @@ pub(super) enum Step<'a> {
     Nothing,
     /// It waits.
     Wait(Hold),
-    /// It waits, and drops the failed or outdated change that it has staged.
-    Drop(Hold),
     /// It is waiting for another machine, whose change began this long ago.
     Turn(Duration),
     /// It gets a configuration that takes effect at once.
     Apply(&'a Update),
+    /// It gets a configuration only when Ichor reboots it.
+    Pending(&'a Update),
     /// It gets a configuration for its next boot.
-    Stage(&'a Update),
+    Stage(&'a Update, StagePurpose),
     /// It has that, and waits for a reboot.
-    Staged(&'a Update),
+    Staged(&'a Update, StagePurpose),
 }
 
 /// Determines the next step. `is_healthy` says whether the machine runs as part of its cluster.
@@ -97,53 +100,41 @@ fn change<'a>(facts: &'a Facts, settings: &Settings) -> Step<'a> {
     let hold = obstacle(&RULES_BEFORE_DRY_RUN, facts, upkeep, settings)
         .or_else(|| obstacle(&RULES_AFTER_DRY_RUN, facts, upkeep, settings));
     if let Some(hold) = hold {
-        let drops = (gate::has_staged_outdated_failure(facts, update)
-            || delays_rollout(facts, update, &hold))
-            && may_replace_staged(facts, upkeep, settings)
-            && facts.objects.edits_end_in.is_none();
-        return if drops {
-            Step::Drop(hold)
-        } else {
-            Step::Wait(hold)
-        };
+        return Step::Wait(hold);
     }
-    if is_staged(facts, upkeep, update) {
-        Step::Staged(update)
-    } else if let Some(hold) = commit::pending_edits_hold(facts)
-        .or_else(|| unchecked(upkeep, settings))
-        .or_else(|| end_of_failed_try(facts, update, settings))
-    {
-        Step::Wait(hold)
-    } else if upkeep.effect() == Effect::Immediate {
+    let step = if upkeep.effect() == Effect::Immediate {
         Step::Apply(update)
     } else {
-        Step::Stage(update)
-    }
-}
-
-/// Whether a rollout waits until the machine has replaced its outdated staged change, while `hold` waits for another machine. That one may
-/// in turn wait for the rollout. A rollout does not wait for a hold that needs a person, so it could reboot before a drop is recorded.
-fn delays_rollout(facts: &Facts, update: &Update, hold: &Hold) -> bool {
-    facts.requests.waits_before_boot
-        && hold.reason == reason::CLUSTER_TRANSITIONING
-        && hold.awaits.is_empty()
-        && ChangeState::of(&facts.machine) == ChangeState::Staged
-        && arrival(facts) == Arrival::Pending
-        && recorded_staged_hash(facts) != Some(update.rendered.hash())
+        match staging::purpose(facts, update, settings) {
+            Some(purpose) if staging::is_staged(facts, update, purpose) => {
+                return Step::Staged(update, purpose);
+            }
+            Some(purpose) => Step::Stage(update, purpose),
+            // An edit that leaves the render alone must not end the drain of the reboot policy.
+            None if is_published(facts, update) => return Step::Pending(update),
+            None => Step::Pending(update),
+        }
+    };
+    commit::pending_edits_hold(facts)
+        .or_else(|| unchecked(upkeep, settings))
+        .or_else(|| end_of_failed_try(facts, update, settings))
+        .map_or(step, Step::Wait)
 }
 
 /// `ConfigDiffFailed`: "node returned unreadable config, possibly mid-boot"; `RenderFailed`: "patch, cluster or registry Secret edited" (record
 /// 0060).
 fn compared<'a>(upkeep: &'a Upkeep, settings: &Settings) -> Result<Option<&'a Update>, Hold> {
-    let wait = |reason, text: &str| Err(Hold::time(reason, text, settings.recheck));
+    let wait = |reason, text: &str| Hold::time(reason, text, settings.recheck);
     match &upkeep.comparison {
         Comparison::Unchanged | Comparison::Waits(_) => Ok(None),
         Comparison::Update(update) => Ok(Some(update)),
         Comparison::Unreadable => {
             let text = "Ichor cannot read the configuration that the machine returned, so it does not change the machine";
-            wait(reason::CONFIG_DIFF_FAILED, text)
+            Err(wait(reason::CONFIG_DIFF_FAILED, text))
         }
-        Comparison::NotRendered(why) => wait(reason::RENDER_FAILED, why),
+        Comparison::NotRendered(why) => {
+            Err(wait(reason::RENDER_FAILED, why).with_outlook(Outlook::Lasts))
+        }
     }
 }
 
@@ -189,7 +180,9 @@ pub fn needs_comparison(facts: &Facts, settings: &Settings) -> bool {
 pub fn needs_staged(facts: &Facts) -> bool {
     facts.upkeep.as_ref().is_some_and(|upkeep| {
         let needs_boot = upkeep.effect() == Effect::Reboot;
-        needs_boot || reboot_record(&facts.machine).is_some() || upkeep.converged().is_some()
+        let has_record =
+            reboot_record(&facts.machine).is_some() || staged_hash(&facts.machine).is_some();
+        needs_boot || has_record || upkeep.converged().is_some()
     })
 }
 
@@ -210,21 +203,27 @@ pub fn needs_dry_run(facts: &Facts, settings: &Settings) -> bool {
         return false;
     };
     !update.differences.is_empty()
-        && !is_staged(facts, upkeep, update)
+        && upkeep.dry_run.is_none()
         && obstacle(&RULES_BEFORE_DRY_RUN, facts, upkeep, settings).is_none()
 }
 
-/// Whether the machine uses the rendered configuration at its next boot. Talos 1.9 does not return that configuration.
-fn is_staged(facts: &Facts, upkeep: &Upkeep, update: &Update) -> bool {
-    let hash = Some(update.rendered.hash());
-    let next = upkeep.staged.as_deref();
-    recorded_staged_hash(facts) == hash && (next == hash || (next.is_none() && has_accepted(facts)))
-}
-
-/// Whether the machine has accepted the recorded configuration on this boot.
-fn has_accepted(facts: &Facts) -> bool {
-    let boot = facts.running().and_then(|seen| seen.boot_id.as_ref());
-    boot.is_some_and(|boot| is_staged_on(&facts.machine, boot))
+/// Returns the result of the dry run that a pending change has passed, unless the change is about to be
+/// sent. It may be pending for weeks, and each dry run would cancel the rollback of a person's try.
+pub fn earlier_dry_run(facts: &Facts, settings: &Settings) -> Option<DryRun> {
+    let upkeep = facts.upkeep.as_ref()?;
+    let update = upkeep
+        .update()
+        .filter(|update| is_published(facts, update))?;
+    let purpose = staging::purpose(facts, update, settings);
+    if purpose.is_some_and(|purpose| !staging::is_staged(facts, update, purpose)) {
+        return None;
+    }
+    // If nothing else explains why the change is pending, Talos has asked for the reboot.
+    Some(if upkeep.outcome == Some(Outcome::Rebooted) {
+        DryRun::AppliesLive
+    } else {
+        DryRun::NeedsReboot
+    })
 }
 
 /// Whether the machine runs the rendered configuration, but has a different one staged for its next boot.
@@ -234,7 +233,7 @@ fn waits_for_boot(facts: &Facts, rendered: &Rendered) -> bool {
 
 /// Whether Ichor may replace the configuration for the next boot. If Ichor has not sent it, this corrects drift.
 fn may_replace_staged(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> bool {
-    let is_own = recorded_staged_hash(facts).is_some();
+    let is_own = staged_hash(&facts.machine).is_some();
     (is_own || obstacle(&[drift_policy, repair_by_hand], facts, upkeep, settings).is_none())
         && !may_have_staged_repair(facts, upkeep)
         && obstacle(&[paused, one_actor], facts, upkeep, settings).is_none()
@@ -250,10 +249,12 @@ pub fn is_held_by_gate(facts: &Facts, settings: &Settings) -> bool {
 /// Returns the hold of the gate for an update. A repair that the other control planes need does not
 /// wait for their tests, because they could not pass without it.
 pub(super) fn gate_hold(facts: &Facts, settings: &Settings) -> Option<Hold> {
+    let update = facts.update()?;
     let restores_cluster = facts.requests.restore_awaits_endpoint
-        || facts.update()?.risks.opens_to_pods
+        || update.risks.opens_to_pods
         || needs_repair(facts, settings);
-    gate::update_hold(facts, restores_cluster, settings)
+    let purpose = staging::purpose(facts, update, settings);
+    gate::update_hold(facts, purpose, restores_cluster, settings)
 }
 
 /// `NodeDrifted`: "`driftPolicy: warnOnly` asks to be left alone" (record 0060).
@@ -272,7 +273,7 @@ fn drift_policy(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<H
 /// A change that Ichor has recorded, but not delivered, looks like drift, too.
 fn repair_by_hand(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
     let is_settled = ChangeState::of(&facts.machine) == ChangeState::Settled
-        && recorded_staged_hash(facts).is_none();
+        && staged_hash(&facts.machine).is_none();
     let is_drift = is_settled && acceptance::is_drift(facts, upkeep.update()?);
     inside::manual_repair_hold(facts, settings.recheck).filter(|_| is_drift)
 }
@@ -287,26 +288,34 @@ fn paused(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
     Some(Hold::person(reason::PAUSED, text).with_recheck(settings.probe))
 }
 
-/// `OperationInProgress`: nothing is sent while a request acts on the machine [one-actor-per-machine]. A reboot that only waits for the health of
-/// the machine must not hold back its repair.
+/// `OperationInProgress`: nothing is sent while a request acts on the machine [one-actor-per-machine]. But a reboot delivers the pending change,
+/// and must not hold back the repair of a broken machine. Nor does it hold a change once it only waits for the health of the machine.
 fn one_actor(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
-    // Nothing is sent to it, and it must stay due.
-    let is_staged = upkeep
-        .update()
-        .is_some_and(|it| is_staged(facts, upkeep, it));
-    if is_staged && facts.is_with_reboot_policy() {
-        return None;
-    }
+    let hold = actor_hold(facts, settings)?;
     let boots = (facts.requests.rebooted_on.as_ref()).zip(facts.running()?.boot_id.as_ref());
     if boots.is_some_and(|(before, now)| before != now) {
         return None;
     }
+    // Only the dry run may show that a change needs the reboot.
+    let is_unchecked =
+        upkeep.dry_run.is_none() && upkeep.converged().is_none() && delivery::is_open(facts);
+    let is_let_through = facts.requests.is_reboot
+        && !is_reboot_recorded(facts)
+        && (upkeep.effect() == Effect::Reboot || is_unchecked || is_broken(facts));
+    (!is_let_through).then_some(hold)
+}
+
+/// Returns the hold that names the request which acts on the machine.
+pub(super) fn actor_hold(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let text = format!(
         "{} is in progress on the machine",
         facts.requests.actor.as_ref()?
     );
-    let hold = Hold::time(reason::OPERATION_IN_PROGRESS, text, settings.recheck);
-    Some(hold)
+    Some(Hold::time(
+        reason::OPERATION_IN_PROGRESS,
+        text,
+        settings.recheck,
+    ))
 }
 
 /// `UnsupportedTalosVersion`: "needs a newer pinned contract" (record 0060).
@@ -375,8 +384,9 @@ fn end_of_failed_try(facts: &Facts, update: &Update, settings: &Settings) -> Opt
 
 /// `DryRunFailed`: "node API error; dry run has no side effect" (record 0060).
 fn dry_run(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
-    let why = match upkeep.dry_run.as_ref()? {
-        DryRun::Failed(why) => why,
+    let (why, outlook) = match upkeep.dry_run.as_ref()? {
+        DryRun::Failed(why) => (why, Outlook::Lasts),
+        DryRun::Unanswered(why) => (why, Outlook::MayEnd),
         DryRun::AppliesLive | DryRun::NeedsReboot => return None,
     };
     let patches = facts
@@ -386,7 +396,7 @@ fn dry_run(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> 
         .map(|names| in_patches(names))
         .unwrap_or_default();
     let text = format!("Talos does not accept the configuration{patches}: {why}");
-    Some(Hold::time(reason::DRY_RUN_FAILED, text, settings.recheck))
+    Some(Hold::time(reason::DRY_RUN_FAILED, text, settings.recheck).with_outlook(outlook))
 }
 
 /// `ChangePending`: no dry run is made while a rule holds the change, and that hold may end before the decision.
@@ -426,8 +436,16 @@ fn own_trial(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold
         && (arrival(facts) == Arrival::Arrived
             || ChangeState::of(&facts.machine) == ChangeState::Unanswered)
         && last.is_partly_in(&update.rendered);
+    // A change that came with a boot has no trial. If the next one replaced its record and were
+    // withdrawn, it would get no verdict.
+    let is_settling = upkeep.effect() == Effect::Reboot
+        && staging::purpose(facts, update, settings)
+            .is_some_and(|purpose| !staging::is_staged(facts, update, purpose))
+        && arrival(facts) == Arrival::Arrived
+        && !is_silent_or_unhealthy(facts)
+        && !has_stayed_healthy(facts, settings);
     let text = "the machine must stay healthy with its last change before it gets the next one";
-    waits.then(|| Hold::time(reason::CLUSTER_TRANSITIONING, text, settings.watch))
+    (waits || is_settling).then(|| Hold::time(reason::CLUSTER_TRANSITIONING, text, settings.watch))
 }
 
 /// `ClusterTransitioning`: an operation has another control plane in progress [one-control-plane-at-a-time].
@@ -458,8 +476,13 @@ pub(super) fn gives_way(facts: &Facts, update: &Update, settings: &Settings) -> 
 }
 
 /// `ClusterTransitioning`: etcd loses its quorum if two of three control planes stop, and a change may have unexpected effects.
-fn control_planes(facts: &Facts, _: &Upkeep, settings: &Settings) -> Option<Hold> {
+fn control_planes(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
     let stopped = stopped_control_plane(facts).filter(|_| !needs_repair(facts, settings))?;
+    if upkeep.effect() == Effect::Reboot
+        && staging::purpose(facts, upkeep.update()?, settings) == Some(StagePurpose::Accepted)
+    {
+        return None;
+    }
     if let Some(operation) = &facts.requests.operation_beside {
         return Some(awaited_operation(operation, settings));
     }

@@ -1,23 +1,30 @@
-//! Selects the canary: the worker that boots a staged change before the only control plane does
+//! Selects the canary: the machine that boots a pending change before the control planes do
 //! [order-by-harm].
 
 use crate::MachineExt as _;
-use crate::last_change::{Content, LastChange};
+use crate::last_change::{Content, LastChange, deliverable_change};
+use crate::machines::change::claims::ClaimEnd;
 use crate::machines::is_known_not_to_boot;
 use crate::talos::membership::{self, node_of};
 use ichor_crds::TalosMachine;
 
-/// Returns the first suitable worker whose staged change overlaps that of the control plane.
-/// `selected` are the machines of a rolling reboot in a cluster with one control plane.
+/// Returns the machine that a rolling reboot moves to its start. `selected` has the usual order.
+///
+/// That is a broken machine whose correction the others wait for. Otherwise, it is the first suitable worker
+/// whose change overlaps that of the first control plane.
 pub fn select<'a>(
     selected: &[&'a TalosMachine],
     own_node: Option<&str>,
 ) -> Option<&'a TalosMachine> {
+    let mut machines = selected.iter().copied();
+    if let Some(broken) = machines.find(|machine| ClaimEnd::of(machine) == Some(ClaimEnd::Reboot)) {
+        return Some(broken);
+    }
     let control_plane = selected.iter().find(|machine| machine.is_control_plane())?;
-    let change = new_staged_change(control_plane)?;
+    let change = new_pending_change(control_plane)?;
     selected.iter().copied().find(|worker| {
         is_candidate(worker, own_node)
-            && new_staged_change(worker).is_some_and(|staged| staged.overlaps(&change))
+            && new_pending_change(worker).is_some_and(|pending| pending.overlaps(&change))
     })
 }
 
@@ -31,14 +38,10 @@ pub fn runs_ichor(machine: &TalosMachine, own_node: Option<&str>) -> bool {
     own_node.is_some() && node_of(machine).as_deref() == own_node
 }
 
-/// Returns the new change that a healthy machine has staged.
-///
-/// Reverts and corrections are not new changes. After a revert, the status of the machine has no
-/// unproven change, and a correction still has the condition of the failure that it corrects.
-pub fn new_staged_change(machine: &TalosMachine) -> Option<Content> {
-    let last = LastChange::of(machine);
-    let change = last.newly_staged()?;
-    is_healthy(machine).then(|| change.content.clone())
+/// Returns the change that a healthy machine gets with its reboot, unless that corrects a failure.
+pub fn new_pending_change(machine: &TalosMachine) -> Option<Content> {
+    deliverable_change(machine)
+        .filter(|_| is_healthy(machine) && !LastChange::of(machine).has_verdict())
 }
 
 fn is_healthy(machine: &TalosMachine) -> bool {

@@ -59,7 +59,7 @@ pub(super) trait Planner {
         false
     }
 
-    /// Whether a worker boots a staged change before the only control plane does.
+    /// Whether the pending changes decide which machine is first.
     fn has_canary(&self) -> bool {
         false
     }

@@ -1,7 +1,7 @@
 //! Declares and plans the operations on one machine: `reboot`, `powerOff`, `reset` and `remove`.
 
 use super::declaration::{Kind, Scope, Verb};
-use super::{Cluster, Planner, with_drain};
+use super::{Cluster, Planner, rollout, with_drain};
 use crate::common::text::namespace_flag;
 use crate::operations::steps::Step::{
     self, DeleteMachine, DeleteNode, Drain, Evacuate, LeaveEtcd, PowerOff, Reboot, Reset,
@@ -87,7 +87,7 @@ impl Planner for OneMachine<'_> {
             NodeAction::Remove => describe_removal(name, &entry, self.terms().is_gone),
         };
         let volumes = volumes::describe_losses(&entry).unwrap_or_default();
-        let note = entry.message.map(|message| format!(". {message}"));
+        let note = rollout::note_of(&entry).map(|note| format!(". {note}"));
         format!("{result}{volumes}{}", note.unwrap_or_default())
     }
 }

@@ -114,12 +114,18 @@ impl<'a> Procedure<'a> {
     }
 
     /// Returns a plan with the one batch that these tasks start. It leaves out skipped machines,
-    /// whose only step is the uncordon.
+    /// whose only step is the uncordon, and a drain that is done.
     pub fn of_tasks(cluster: &TalosCluster, tasks: &'a [Task]) -> Self {
         let tasks = || tasks.iter().filter(|task| task.steps != [Step::Uncordon]);
         let machines = || tasks().map(|task| &task.machine).collect();
         let first = tasks().next();
-        let batch = first.map(|task| Batch::new(cluster, machines(), &task.steps));
+        let batch = first.map(|task| {
+            let mut batch = Batch::new(cluster, machines(), &task.steps);
+            if tasks().all(|task| task.entry.delivery_request.is_some()) {
+                batch.steps.retain(|step| *step != Step::Drain);
+            }
+            batch
+        });
         let goal =
             |task: &'a Task| Some((&task.machine, task.terms.upgrade.as_ref()?.upgrade.clone()));
         Self {
@@ -183,17 +189,17 @@ impl<'a> Procedure<'a> {
             .retain(|machine| planner.skip_reason(machine).is_none());
         // Build the batches again, so that the skipped machines leave no gaps in them.
         let mut batches = planner.batches(&cluster);
-        let canary = if planner.has_canary() && control_planes == 1 {
+        let canary = if planner.has_canary() {
             canary::select(&batches.concat(), own_node)
         } else {
             None
         };
-        if let Some(worker) = canary {
+        if let Some(first) = canary {
             cluster
                 .machines
-                .retain(|machine| machine.metadata.name != worker.metadata.name);
+                .retain(|machine| machine.metadata.name != first.metadata.name);
             batches = planner.batches(&cluster);
-            batches.insert(0, vec![worker]);
+            batches.insert(0, vec![first]);
         }
         let steps = planner.steps();
         let mut upgrades = Vec::new();
@@ -206,9 +212,10 @@ impl<'a> Procedure<'a> {
             .iter()
             .flatten()
             .any(|machine| machine.is_control_plane());
-        let etcd = if canary.is_some() {
+        let is_worker_first = canary.is_some_and(|first| canary::is_candidate(first, own_node));
+        let etcd = if is_worker_first && control_planes == 1 {
             Some(
-                "the Kubernetes API is down while the only control plane reboots. So a worker boots the staged change first, and must stay healthy",
+                "the Kubernetes API is down while the only control plane reboots. So a worker boots the pending change first, and must stay healthy",
             )
         } else if has_control_plane && control_planes <= 2 {
             quorum_warning(&steps, &planner.terms())

@@ -2,8 +2,8 @@
 
 use super::declaration::{Kind, Scope, Verb};
 use super::{Cluster, Planner, rollout, with_drain};
-use crate::last_change::staged_hash;
-use crate::operations::steps::Step;
+use crate::last_change::pending_hash;
+use crate::operations::steps::{Step, Terms};
 use ichor_crds::{MachineOperationStatus, RollingReboot, TalosMachine};
 
 pub(super) fn kind(block: &RollingReboot) -> Kind<'_> {
@@ -17,7 +17,7 @@ pub(super) fn kind(block: &RollingReboot) -> Kind<'_> {
 impl Planner for &RollingReboot {
     fn batches<'a>(&self, cluster: &Cluster<'a>) -> Vec<Vec<&'a TalosMachine>> {
         rollout::batches(cluster, self.max_unavailable, |machine| {
-            self.only_required != Some(true) || staged_hash(machine).is_some()
+            self.only_required != Some(true) || pending_hash(machine).is_some()
         })
     }
 
@@ -31,6 +31,13 @@ impl Planner for &RollingReboot {
 
     fn skip_reason(&self, machine: &TalosMachine) -> Option<String> {
         rollout::skip_if_powered_off(machine)
+    }
+
+    fn terms(&self) -> Terms {
+        Terms {
+            only_required: self.only_required == Some(true),
+            ..Terms::default()
+        }
     }
 
     fn result(&self, machines: &[MachineOperationStatus], _: Option<&str>) -> String {

@@ -94,13 +94,23 @@ pub(super) fn result(outcome: &str, machines: &[MachineOperationStatus]) -> Stri
     with_notes(result, machines)
 }
 
-/// Appends the machines whose entries have a message to `result`, so that the user checks them.
+/// Returns what the user should know about a finished machine.
+pub(super) fn note_of(entry: &MachineOperationStatus) -> Option<String> {
+    let skipped = entry
+        .skipped_change
+        .as_ref()
+        .map(|cause| format!("It was rebooted without its pending change: {cause}"));
+    let notes: Vec<String> = skipped.into_iter().chain(entry.message.clone()).collect();
+    (!notes.is_empty()).then(|| notes.join(". "))
+}
+
+/// Appends the machines that have such a note to `result`, so that the user checks them.
 pub(super) fn with_notes(result: String, machines: &[MachineOperationStatus]) -> String {
     let notes: Vec<_> = machines
         .iter()
         .filter_map(|entry| {
             let name = entry.hostname.as_ref().unwrap_or(&entry.name);
-            Some(format!("{name} ({})", entry.message.as_ref()?))
+            Some(format!("{name} ({})", note_of(entry)?))
         })
         .collect();
     if notes.is_empty() {

@@ -208,6 +208,6 @@ fn has_staged_correction(machine: &TalosMachine) -> bool {
     let declared = machine.config_hash();
     is_corrected
         && last
-            .reboot
-            .is_some_and(|staged| staged.config_hash.as_deref() == declared)
+            .staged
+            .is_some_and(|staged| Some(staged.config_hash.as_str()) == declared)
 }

@@ -6,7 +6,7 @@ use crate::cluster::drain::{self, DrainSettings, Obstacle};
 use crate::cluster::nodes::Capacity;
 use crate::cluster::volumes::guards::{Database, Guard, Guarded};
 use crate::common::text::listed;
-use crate::last_change::staged_hash;
+use crate::last_change::has_deliverable_change;
 use crate::operations::kinds::{Batch, Request};
 use crate::operations::steps::always_drains;
 use crate::operations::withdrawal::is_automatic;
@@ -140,10 +140,8 @@ fn no_room_finding(facts: &Facts<'_>, nodes: &[String], capacity: &Capacity) -> 
         listed(&drained),
         listed(&full)
     ));
-    let has_staged = facts
-        .rebooted()
-        .any(|machine| staged_hash(machine).is_some());
-    if has_staged && facts.operation.spec.kind == OperationKind::Reboot {
+    let activates_change = facts.rebooted().any(has_deliverable_change);
+    if activates_change && facts.operation.spec.kind == OperationKind::Reboot {
         return Some(finding);
     }
     let entries = drained

@@ -9,7 +9,8 @@ use crate::cluster::volumes::guards::Guard;
 use crate::cluster::volumes::{Impact, Wipe};
 use crate::common::version::Minor;
 use crate::config::breaking;
-use crate::machines::testing::OpenTest;
+use crate::machines::change::claims::PartClaim;
+use crate::machines::change::proofs::Proofs;
 use crate::operations::kinds::{Batch, Kind, Procedure, Request};
 use crate::operations::steps::Step;
 use crate::talos::controllers::NextBoot;
@@ -68,8 +69,10 @@ pub struct Readings {
     pub next_boots: Reading<BTreeMap<String, Reading<NextBoot>>>,
     /// The endpoints of [`Facts::endpoint_users`], by the name of the machine.
     pub endpoints: Reading<BTreeMap<String, RunningEndpoint>>,
-    /// The changes that machines are testing. They follow from the statuses, so no read can fail.
-    pub tests: Vec<OpenTest>,
+    /// The parts that machines have staged or test. They follow from the statuses, so no read can fail.
+    pub claims: Vec<PartClaim>,
+    /// The parts that need no further test. Only the controller knows them.
+    pub proofs: Proofs,
 }
 
 /// What a machine says about the endpoint in its configuration.
@@ -99,7 +102,8 @@ impl Default for Readings {
             factory: unread(),
             next_boots: unread(),
             endpoints: unread(),
-            tests: Vec::new(),
+            claims: Vec::new(),
+            proofs: Proofs::default(),
         }
     }
 }

@@ -4,8 +4,7 @@
 use super::{Finding, Hold, texts};
 use crate::cluster::volumes::unconfirmed;
 use crate::common::text::{LINE_MAX, shorten};
-use crate::last_change::unsafe_to_reboot;
-use crate::operations::steps::{Step, Task, volumes};
+use crate::operations::steps::{Step, Task, delivery, volumes};
 use crate::operations::withdrawal::is_automatic;
 use crate::operations::{Halt, Kind, OperationFacts, Report, Settings, halted};
 use crate::{MachineExt as _, Next, OperationExt as _};
@@ -25,9 +24,9 @@ pub(super) const FINDINGS_MAX: usize = 256;
 ///
 /// They run before the first step of a machine. After that, the machine is finished without further
 /// checks, with three exceptions. An edit may change the image while it is being pulled. A wipe
-/// that has only checked its volumes may have waited for days. And while a rollout waits, the change
-/// that its machine has staged may fail elsewhere [one-gate].
-pub fn needs_preflight(task: &Task) -> bool {
+/// that has only checked its volumes may have waited for days. And a reboot may go with another
+/// configuration than was checked, or without its change [send-with-reboot].
+pub fn needs_preflight(operation: &TalosOperation, task: &Task) -> bool {
     let entry = &task.entry;
     let chosen_image = || {
         let running = task.machine.running_image()?;
@@ -36,17 +35,18 @@ pub fn needs_preflight(task: &Task) -> bool {
     };
     let has_new_image = entry.step.as_deref() == Some(Step::PullImage.id())
         && (entry.image.is_none() || entry.image != chosen_image());
-    // The reboot policy skips such a machine by itself.
-    let would_boot_failure = task.terms.is_rollout
+    // Such a finding ends the request for the change, so the checks go on until the finding is gone.
+    let has_held_reboot = operation
+        .status
+        .iter()
+        .any(|status| !status.findings.is_empty())
         && task.reboots()
-        && task.terms.staged.is_none()
         && entry.recorded_at.is_none()
-        && !Step::Reboot.was_requested(entry)
-        && entry.step.as_deref() != Some(Step::Uncordon.id())
-        && unsafe_to_reboot(&task.machine).is_some();
+        && entry.step.as_deref() != Some(Step::Uncordon.id());
     entry.phase == MachineOperationPhase::Pending
         || has_new_image
-        || would_boot_failure
+        || has_held_reboot
+        || delivery::boots_unchecked_configuration(task)
         || is_at_first_check(entry)
 }
 

@@ -6,7 +6,6 @@
 //! has accepted the findings that require it.
 
 mod agreement;
-mod before_call;
 mod boot;
 mod components;
 mod data;
@@ -17,15 +16,14 @@ mod gates;
 mod held;
 mod images;
 mod kubernetes;
+mod pending;
 mod request;
-mod staged;
 #[cfg(test)]
 mod tests;
 
 pub use agreement::{
     ConsentEntries, check_accepted_setting, check_confirmed_claim, consent, consent_of_script,
 };
-pub use before_call::{is_about_to_boot_change, wait_before_reboot};
 pub use boot::{boot_consent, needs_time_servers};
 pub use components::Components;
 pub(crate) use data::losses;
@@ -35,7 +33,7 @@ pub(crate) use held::is_held;
 pub use held::{accepted, hold, needs_preflight, unaccepted, unconfirmed_claims};
 pub(crate) use images::image_change_findings;
 pub use images::overlay_change;
-pub(crate) use staged::is_about_to_stage;
+pub(crate) use pending::is_about_to_need_reboot;
 
 use crate::common::text::listed;
 use ichor_crds::Acceptance;
@@ -67,12 +65,12 @@ const CHECKS: [Check; 33] = [
     boot::time_servers,
     boot::new_release,
     boot::time_servers_of_restore,
-    staged::failed_changes,
-    staged::tested_changes,
-    staged::installed_versions,
-    staged::etcd_of_only_control_plane,
-    staged::not_yet_staged,
-    staged::power_offs,
+    pending::blocked_changes,
+    pending::claimed_changes,
+    pending::installed_versions,
+    pending::etcd_of_only_control_plane,
+    pending::not_yet_pending,
+    pending::power_offs,
     drain::last_healthy_node,
     drain::closed_budgets,
     drain::storage_guards,

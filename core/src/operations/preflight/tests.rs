@@ -952,7 +952,7 @@ fn the_plan_says_that_the_cluster_ends_with_its_last_control_plane() {
 }
 
 #[test]
-fn a_reboot_names_the_machine_that_is_about_to_stage_and_is_not_held() {
+fn a_reboot_names_the_machine_that_is_about_to_need_reboot_and_is_not_held() {
     let mut case = Case::new(json!({"kind": "reboot", "rollingReboot": {"onlyRequired": true}}))
         .with_staged_change();
     let conditions = &mut case.facts.machines[1]

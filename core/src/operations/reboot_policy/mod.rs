@@ -1,7 +1,7 @@
-//! Implements `rebootPolicy: rolling`, under which Ichor reboots machines into their staged
-//! configurations by itself.
+//! Implements `rebootPolicy: rolling`, under which Ichor reboots machines into their pending
+//! changes by itself.
 //!
-//! The reconciler of a machine stages its configuration, and sets `status.reboot.automatic` for as
+//! The reconciler of a machine reports its pending change, and sets `status.reboot.automatic` for as
 //! long as the machine may reboot. Such a machine is "due". A revert, a pause, a dead machine and a
 //! missing quorum all look the same here: the machine is not due.
 //!
@@ -18,7 +18,7 @@ mod tests;
 use crate::last_change::reboot_record;
 pub(crate) use crate::machines::{RebootProgress, is_rolling};
 pub(crate) use progress::progress;
-pub(super) use revise::{is_uncordoning, record_staged_change, revised_entries};
+pub(super) use revise::{is_uncordoning, revised_entries};
 pub(crate) use start::decide;
 pub use start::missing_operation;
 
@@ -51,7 +51,7 @@ pub fn affects_operation(before: &TalosMachine, now: &TalosMachine) -> bool {
     affects_policy(before, now) || health(before) != health(now)
 }
 
-/// Whether a machine may reboot now, and has staged the configuration with this hash.
+/// Whether a machine may reboot now, and its pending configuration has this hash.
 pub fn is_wanted(cluster: &TalosCluster, machine: &TalosMachine, hash: &str) -> bool {
     due_reboot(cluster, machine).is_some_and(|record| record.config_hash.as_deref() == Some(hash))
 }
@@ -67,10 +67,4 @@ fn due_reboot<'a>(cluster: &TalosCluster, machine: &'a TalosMachine) -> Option<&
 fn may_reboot(cluster: &TalosCluster, machine: &TalosMachine) -> bool {
     let is_paused = cluster.spec.paused == Some(true) || machine.spec.paused == Some(true);
     is_rolling(cluster) && !is_paused && machine.is_approved()
-}
-
-/// Returns the ID of the change that a machine has staged, whether it is due or not.
-fn staged_change(machine: &TalosMachine) -> Option<&String> {
-    let staged = reboot_record(machine).filter(|record| record.config_hash.is_some())?;
-    staged.change.as_ref()
 }

@@ -3,15 +3,16 @@
 //! The policy has started this operation, so nobody is watching it. If the state of the machines
 //! shows how to continue, the operation does so instead of waiting for a resume.
 
-use super::{due_reboot, is_rolling, may_reboot, staged_change};
+use super::{due_reboot, is_rolling, may_reboot};
 use crate::common::accessors::waiting_reason;
 use crate::common::time::elapsed;
 use crate::earlier::change::may_have_inherited_change;
-use crate::last_change::{ChangeState, Content, Release, reboot_record, unproven_content};
-use crate::machines::change::gate;
-use crate::machines::testing::is_failing_after_boot;
+use crate::last_change::{
+    ChangeState, Content, Release, deliverable_change, pending_change_id, unproven_content,
+};
+use crate::machines::change::claims::is_failing_after_boot;
 use crate::operations::kinds::{MACHINES_MAX, canary, one_at_a_time};
-use crate::operations::steps::{StagedConfiguration, Step, window};
+use crate::operations::steps::{Step, window};
 use crate::operations::{CONSENT, OperationFacts, worker_first};
 use crate::talos::membership::{is_healthy, is_powered_off, is_ready, is_running, is_silent};
 use crate::{MachineExt as _, OperationExt as _};
@@ -35,19 +36,6 @@ pub(in crate::operations) fn revised_entries(
         None => replan(&mut entries, cluster, facts),
     }
     (entries != stored).then_some(entries)
-}
-
-/// Writes the ID of the machine's staged change into its entry, unless the entry already has a boot
-/// ID. Returns the staged configuration into which the machine reboots.
-pub(in crate::operations) fn record_staged_change(
-    entry: &mut MachineOperationStatus,
-    machine: &TalosMachine,
-) -> StagedConfiguration {
-    if entry.boot_id.is_none() {
-        entry.change = staged_change(machine).cloned();
-    }
-    let boot_id = reboot_record(machine).and_then(|reboot| reboot.boot_id.clone());
-    StagedConfiguration { boot_id }
 }
 
 /// Revises the entry of the machine in progress.
@@ -139,8 +127,8 @@ fn is_needed_by_etcd(
 }
 
 /// Whether the operation may go on without a machine that has not come back healthy
-/// [dead-machines-do-not-block]. The other machines must not boot the change that may have broken
-/// it [one-gate].
+/// [dead-machines-do-not-block]. It stays with that machine while no other one can reboot, because
+/// the correction should reach it first.
 fn may_go_on_without(
     entry: &MachineOperationStatus,
     machine: &TalosMachine,
@@ -157,9 +145,14 @@ fn may_go_on_without(
             is_silent(machine) || others.any(|other| due_reboot(cluster, other).is_some())
         }
         ChangeState::Released(Release::Accepted) => true,
-        ChangeState::Failed(_) => others.any(|other| {
-            due_reboot(cluster, other).is_some() && gate::boot_blocker(other, [machine]).is_none()
-        }),
+        // The status of another machine may not show yet that the gate holds its change.
+        ChangeState::Failed(_) => {
+            let failed = unproven_content(machine).unwrap_or(Content::NOTHING);
+            others.any(|other| {
+                due_reboot(cluster, other).is_some()
+                    && deliverable_change(other).is_some_and(|change| !change.overlaps(&failed))
+            })
+        }
         // The machine has returned and staged another change, but is not due. That lasts if it is
         // powered off, or if it waits for a stopped control plane that needs a reboot to recover.
         ChangeState::Staged
@@ -173,32 +166,26 @@ fn may_go_on_without(
                         && due_reboot(cluster, other).is_some()
                 })
         }
-        // A machine that was powered off before its verdict gets none. The others may go on once they
-        // have staged something else, such as a correction.
+        // A machine that was powered off before its verdict gets none. The gate holds its change, so a
+        // machine that is due has another one, or an acceptance.
         ChangeState::Settling if is_powered_off(machine) && !may_have_inherited_change(machine) => {
-            let booted = unproven_content(machine).unwrap_or(Content::NOTHING);
-            let staged: Vec<_> = others
-                .filter(|other| due_reboot(cluster, other).is_some())
-                .filter_map(unproven_content)
-                .collect();
-            !staged.is_empty() && !staged.iter().any(|change| change.overlaps(&booted))
+            others.any(|other| due_reboot(cluster, other).is_some())
         }
-        // The reconciler of the machine has not marked the change as failed yet, so nothing would
-        // keep the other machines from booting it.
+        // The verdict is about to come.
         ChangeState::Unanswered
         | ChangeState::Trying
         | ChangeState::Staged
         | ChangeState::Settling => false,
         // The machine may have failed after its change has settled, so check its health here.
         ChangeState::Settled => {
-            is_healthy(machine) || have_followers_restaged(entry, cluster, facts)
+            is_healthy(machine) || have_followers_changed(entry, cluster, facts)
         }
     }
 }
 
-/// Whether the machines that are planned after the failed `entry` have staged other changes since
-/// then, such as a revert.
-fn have_followers_restaged(
+/// Whether the machines that are planned after the failed `entry` have other pending changes than
+/// at that time, such as a revert.
+fn have_followers_changed(
     entry: &MachineOperationStatus,
     cluster: &TalosCluster,
     facts: &OperationFacts,
@@ -211,14 +198,14 @@ fn have_followers_restaged(
         .collect();
     let is_unchanged = |machine: &&TalosMachine| {
         let before = followers.get(&machine.name_any()).copied().flatten();
-        staged_change(machine)
-            .is_some_and(|staged| [entry.change.as_ref(), before].contains(&Some(staged)))
+        pending_change_id(machine)
+            .is_some_and(|pending| [entry.change.as_ref(), before].contains(&Some(pending)))
     };
     let others = facts
         .machines
         .iter()
         .filter(|other| other.name_any() != entry.name);
-    // If any machines are due, only they count. A machine that is not due may be unable to stage
+    // If any machines are due, only they count. A machine that is not due may be unable to get
     // the correction.
     let (due_now, not_due): (Vec<_>, Vec<_>) =
         others.partition(|other| due_reboot(cluster, other).is_some());
@@ -274,11 +261,10 @@ fn replan(
     let to_reboot = facts.machines.iter().filter(needs_reboot).collect();
     let own_node = worker_first::own_node(facts);
     let mut to_reboot = one_at_a_time(cluster, to_reboot, own_node);
-    // If the cluster has only one control plane, a worker tries the change first.
-    if worker_first::guarded_control_plane(facts).is_some()
-        && let Some(worker) = canary::select(&to_reboot, own_node)
+    if worker_first::may_lead(&facts.operation)
+        && let Some(first) = canary::select(&to_reboot, own_node)
     {
-        to_reboot.sort_by_key(|machine| machine.metadata.name != worker.metadata.name);
+        to_reboot.sort_by_key(|machine| machine.metadata.name != first.metadata.name);
     }
     // A control plane that has waited for etcd moves to the end. Its entry remembers this, so that
     // the control plane stays there while the workers wait for something else.
@@ -315,7 +301,7 @@ fn pending_entry(machine: &TalosMachine, batch: Option<i32>) -> MachineOperation
         name: machine.name_any(),
         hostname: machine.hostname().map(str::to_owned),
         batch,
-        change: staged_change(machine).cloned(),
+        change: pending_change_id(machine).cloned(),
         ..MachineOperationStatus::default()
     }
 }

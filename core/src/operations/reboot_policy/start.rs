@@ -1,8 +1,9 @@
 //! Decides when the reboot policy starts an operation.
 
-use super::{PREFIX, due_reboot, is_policy_reboot, is_rolling, staged_change};
+use super::{PREFIX, due_reboot, is_policy_reboot, is_rolling};
 use crate::OperationExt as _;
 use crate::common::automatic::automatic_operation;
+use crate::last_change::pending_change_id;
 use ichor_crds::{
     AutomaticReboot, OperationKind, OperationPhase, RollingReboot, TalosCluster, TalosMachine,
     TalosOperation, TalosOperationSpec, is_copied,
@@ -53,13 +54,13 @@ pub fn decide(
     if !is_rolling(cluster) {
         return Decision::default();
     }
-    let staged: BTreeSet<_> = machines
+    let pending: BTreeSet<_> = machines
         .iter()
-        .filter_map(|machine| staged_change(machine))
+        .filter_map(|machine| pending_change_id(machine))
         .collect();
     let record_for = |operation: &TalosOperation| AutomaticReboot {
         operation: operation.metadata.name.clone(),
-        changes: staged.iter().take(CHANGES_MAX).copied().cloned().collect(),
+        changes: pending.iter().take(CHANGES_MAX).copied().cloned().collect(),
         refusal: None,
     };
     let policy_reboots: Vec<_> = operations
@@ -79,11 +80,11 @@ pub fn decide(
         .as_ref()
         .and_then(|status| status.automatic_reboot.clone());
     // A person who deletes the operation declines its reboots. Its changes stay in
-    // `status.automaticReboot` for as long as they are staged, and start no other operation.
+    // `status.automaticReboot` for as long as they are pending, and start no other operation.
     if let Some(record) = &mut record {
         record
             .changes
-            .retain(|change| was_deleted && staged.contains(change));
+            .retain(|change| was_deleted && pending.contains(change));
         record.refusal = None;
     }
     let is_declined = |change: &String| record.iter().any(|record| record.changes.contains(change));

@@ -44,6 +44,7 @@ pub(crate) use declaration::{Declaration, Purpose};
 pub(super) use effect::has_finished_reboot;
 pub use error::StepError;
 pub(crate) use kubernetes::{ApplyManifests, CheckApis, Prepare, Update};
+pub(super) use machine::delivery;
 pub(crate) use machine::{ADVICE_IF_MACHINE_STAYS_DOWN, ADVICE_IF_TALOS_HANGS, always_drains};
 pub(crate) use reader::Proof;
 pub use reader::{
@@ -54,8 +55,8 @@ pub use reader::{
 pub(crate) use restore::{CheckSnapshot, OWN_CLUSTER, UploadSnapshot, WipeEtcd};
 pub(crate) use rotation::{CheckCas, FinishRotation, Pass, RestartPods};
 pub(crate) use task::record;
+pub(crate) use task::{PolicyReboot, Terms, UpgradeGoal};
 pub use task::{Progress, State, Task};
-pub(crate) use task::{StagedConfiguration, Terms, UpgradeGoal};
 
 use crate::MachineExt as _;
 use crate::cluster::etcd::Etcd;

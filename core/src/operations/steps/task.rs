@@ -57,7 +57,7 @@ pub struct Terms {
     /// The operation is a rollout: other machines follow this machine, or stop at the same time.
     pub is_rollout: bool,
     /// The machine must stay healthy for the settle time after its reboot, because it is the first
-    /// worker to boot a staged change.
+    /// worker to boot a change.
     pub must_settle: bool,
     /// If this machine cannot be drained, the rollout continues with another machine first.
     pub can_give_way: bool,
@@ -74,8 +74,12 @@ pub struct Terms {
     pub attempt_id: String,
     /// The goal of the upgrade, if the machine reboots into another image.
     pub upgrade: Option<Box<UpgradeGoal>>,
-    /// The staged configuration, if the reboot policy reboots the machine to activate it.
-    pub staged: Option<StagedConfiguration>,
+    /// The machine is rebooted only if that activates its pending change.
+    pub only_required: bool,
+    /// The ID for a new request to stage that change. No earlier request has had it.
+    pub delivery_id: String,
+    /// Set if the reboot policy has started the operation.
+    pub policy_reboot: Option<PolicyReboot>,
 }
 
 impl Terms {
@@ -95,10 +99,10 @@ pub struct UpgradeGoal {
     pub schematics: Vec<Registration>,
 }
 
-/// A configuration that is staged for the next boot, and that the reboot policy activates.
+/// The reboot of a machine by the reboot policy.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct StagedConfiguration {
-    /// The ID of the boot during which the configuration was staged.
+pub struct PolicyReboot {
+    /// The ID of the boot on which the machine has last reported its pending change.
     pub boot_id: Option<String>,
 }
 
@@ -161,7 +165,7 @@ impl Task {
     /// The step waits instead if the reboot policy started the operation, because nobody is
     /// watching to resume it. It also waits if the rollout can do another machine first.
     pub fn fails_if_blocked(&self) -> bool {
-        self.terms.staged.is_none() && !self.terms.can_give_way
+        self.terms.policy_reboot.is_none() && !self.terms.can_give_way
     }
 
     /// Whether the task waits while the endpoint or another API server is down

@@ -3,7 +3,7 @@
 use super::task::Task;
 use crate::common::time::elapsed;
 use crate::last_change::{ChangeState, LastChange, trial_record};
-use crate::machines::testing::SETTLES_PER_TRIAL;
+use crate::machines::SETTLES_PER_TRIAL;
 use crate::talos::membership::health;
 use ichor_crds::TalosMachine;
 use k8s_openapi::jiff::Timestamp;
@@ -38,7 +38,7 @@ fn was_unhealthy_before_change(machine: &TalosMachine) -> bool {
 }
 
 /// Whether the last change of a machine may still turn out to have failed, so that no control plane
-/// should stop meanwhile. Unlike an `OpenTest`, this is about the machine, and not about the parts of
+/// should stop meanwhile. Unlike a `PartClaim`, this is about the machine, and not about the parts of
 /// its change. So it also covers a revert, and a worker in a batch.
 ///
 /// If the machine was already unhealthy before the change, the change never gets a verdict. The

@@ -656,7 +656,7 @@ fn a_healthy_machine_and_a_paused_cluster_name_a_waiting_wipe() {
 }
 
 #[test]
-fn no_reboot_is_advised_while_another_machine_is_about_to_stage() {
+fn no_reboot_is_advised_while_another_machine_is_about_to_need_reboot() {
     let needs_reboot = [
         condition("NeedsReboot", "True", "NeedsReboot", ""),
         condition("Healthy", "True", "Healthy", ""),

@@ -4,8 +4,9 @@
 use crate::common::accessors::waiting_reason;
 use crate::common::time::elapsed;
 use crate::git::tools::Tool;
-use crate::last_change::{ChangeState, LastChange};
-use crate::machines::testing::{STATIC_PODS_SETTLES, TestLimits};
+use crate::last_change::{ChangeState, LastChange, reboot_record};
+use crate::machines::STATIC_PODS_SETTLES;
+use crate::machines::change::claims::ClaimLimits;
 use crate::operations::queue::is_scheduled;
 use crate::operations::{Kind, is_over, step_label};
 use crate::overview::activities::RESTART_PERIOD;
@@ -22,7 +23,7 @@ use std::time::Duration;
 
 /// The default time for which a changed machine must stay healthy. No object has the controller's
 /// own value, so this time is only shown, and decides nothing.
-const SETTLE_TIME: Duration = TestLimits::DEFAULT.settle;
+const SETTLE_TIME: Duration = ClaimLimits::DEFAULT.settle;
 
 /// The reasons with which an object waits for a machine or an operation.
 pub(super) const QUEUE_REASONS: [&str; 7] = [
@@ -269,7 +270,7 @@ fn unfinished_change(machine: &TalosMachine, last: &LastChange, now: Timestamp) 
     }
     // The fault has replaced the reason for which a change waits, so only the hashes show it.
     if machine.config_hash() != machine.applied_hash() {
-        return (!needs_person && last.reboot.is_none()).then_some(Change::Unsent);
+        return (!needs_person && reboot_record(machine).is_none()).then_some(Change::Unsent);
     }
     let broken_since = health(machine)?.since.0;
     let applied = just_applied?;

@@ -146,7 +146,7 @@ impl ClusterReader<Fresh> for StepReader<'_> {
     }
 
     async fn is_staged_config_wanted(&self, task: &Task) -> Result<bool, StepError> {
-        self.wants_staged(&task.machine).await
+        self.wants_staged(task).await
     }
 
     async fn impact(&self, wipe: &Wipe) -> Option<Impact> {

@@ -1,16 +1,17 @@
-//! Checks that a staged configuration is still wanted before the reboot policy reboots a machine
+//! Checks that a staged configuration is still wanted before an operation reboots a machine
 //! into it. The machine's status is not enough, because it may lag seconds behind a revert
 //! [read-live-before-acting].
 
 use super::StepReader;
+use ichor_core::last_change::staged_hash;
 use ichor_core::operations::reboot_policy::is_wanted;
-use ichor_core::operations::steps::StepError;
-use ichor_crds::TalosMachine;
+use ichor_core::operations::steps::{StepError, Task};
 
 impl StepReader<'_> {
     /// Renders the machine's configuration from the objects in the API server. Returns whether the
     /// result is the staged configuration, and the machine may reboot into it now.
-    pub(super) async fn wants_staged(&self, stored: &TalosMachine) -> Result<bool, StepError> {
+    pub(super) async fn wants_staged(&self, task: &Task) -> Result<bool, StepError> {
+        let stored = &task.machine;
         let Some(sources) = self.runner.sources.read_live(stored).await? else {
             return Ok(false);
         };
@@ -20,7 +21,11 @@ impl StepReader<'_> {
             return Ok(false);
         };
         let update = sources.render_update(stored, &current).await;
-        Ok(update
-            .is_ok_and(|(update, _)| is_wanted(sources.cluster(), stored, update.rendered.hash())))
+        Ok(update.is_ok_and(|(update, _)| {
+            let hash = update.rendered.hash();
+            staged_hash(stored) == Some(hash)
+                && (task.terms.policy_reboot.is_none()
+                    || is_wanted(sources.cluster(), stored, hash))
+        }))
     }
 }

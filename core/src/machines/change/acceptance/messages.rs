@@ -5,7 +5,6 @@ use crate::common::text::{LINE_MAX, lines, listed, namespace_flag, shorten};
 use crate::config::configuration::Update;
 use crate::config::encryption::COMPLETE_BUNDLE;
 use crate::config::untried::{ADVICE, Untried};
-use crate::last_change::staged_hash;
 use crate::machines::Facts;
 use crate::machines::change::defects::{self, Usability};
 use crate::machines::change::text::REVERT;
@@ -45,14 +44,7 @@ impl Missing<'_> {
         let missing = self.details(facts, update);
         let command = accept_command(cluster);
         match self.cause {
-            Cause::FailedTry => {
-                let warning = if staged_hash(&facts.machine).is_some() {
-                    " Do not reboot it: an earlier change is staged, and may contain the same."
-                } else {
-                    ""
-                };
-                format!("{}.{warning} {REVERT}", failed_try(facts))
-            }
+            Cause::FailedTry => format!("{}. {REVERT}", failed_try(facts)),
             Cause::Undone => format!(
                 "the machine was never seen healthy with its last change, and Talos or a user has undone it. It differs from its objects in {}. \
                  {REVERT}",

@@ -15,7 +15,6 @@ use crate::config::restarts::may_lose_resolver;
 use crate::config::risks::{change, cluster_settings, of_difference, unknown_changes};
 use crate::config::untried::Untried;
 use crate::last_change::{ChangeState, Content, Failure, unproven_content};
-use crate::machines::change::reboot::recorded_staged_hash;
 use crate::machines::change::settings::formerly_unknown_removals;
 use crate::machines::hold::Hold;
 use crate::machines::{Facts, Settings, Upkeep, keys_differ};
@@ -32,12 +31,11 @@ const LISTED_MAX: usize = 32;
 /// configuration or has found it running the rendered one. Otherwise, a difference may only mean
 /// that the objects are being restored, and that a patch is still missing.
 fn has_known_configuration(facts: &Facts) -> bool {
-    let was_applied_or_matched = facts
+    facts
         .machine
         .status
         .as_ref()
-        .is_some_and(|status| status.applied_at.is_some() || status.matched_at.is_some());
-    was_applied_or_matched || recorded_staged_hash(facts).is_some()
+        .is_some_and(|status| status.applied_at.is_some() || status.matched_at.is_some())
 }
 
 /// Whether the machine had the rendered configuration before, and somebody has changed it.
@@ -203,16 +201,12 @@ pub(crate) fn missing_vip_hold(facts: &Facts, settings: &Settings) -> Option<Hol
 }
 
 /// Whether the machine's addresses must be read, to check that a new list of subnets selects one of
-/// them. A revert and a correction of drift must not depend on that check. A list that is already
-/// staged is checked by the preflight of the reboot instead.
+/// them. A revert and a correction of drift must not depend on that check.
 pub fn needs_subnet_check(facts: &Facts) -> bool {
     let Some(update) = facts.update() else {
         return false;
     };
-    if update.risks.subnets.is_empty()
-        || recorded_staged_hash(facts) == Some(update.rendered.hash())
-        || is_drift(facts, update)
-    {
+    if update.risks.subnets.is_empty() || is_drift(facts, update) {
         return false;
     }
     let Some(new_parts) = parts_beyond_revert(facts, update) else {
@@ -246,10 +240,6 @@ fn parts_beyond_revert<'a>(facts: &Facts, update: &'a Update) -> Option<Vec<&'a 
 
 /// Returns the changes that require an acceptance.
 fn risky_changes(facts: &Facts, upkeep: &Upkeep, update: &Update) -> Vec<RiskyChange> {
-    // A configuration that Ichor has staged takes effect at the next boot anyway.
-    if recorded_staged_hash(facts) == Some(update.rendered.hash()) {
-        return Vec::new();
-    }
     let learned = formerly_unknown_removals(facts, update)
         .into_iter()
         .map(of_difference);
@@ -321,9 +311,9 @@ fn untriable_changes<'a>(
     upkeep: &Upkeep,
     update: &'a Update,
 ) -> Option<&'a Untried> {
-    let is_staged_or_drift =
-        recorded_staged_hash(facts) == Some(update.rendered.hash()) || is_drift(facts, update);
-    if is_staged_or_drift || upkeep.effect() == Effect::Immediate || !has_known_configuration(facts)
+    if is_drift(facts, update)
+        || upkeep.effect() == Effect::Immediate
+        || !has_known_configuration(facts)
     {
         None
     } else if tries::risks_only_api_server(facts, update) {

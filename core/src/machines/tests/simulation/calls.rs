@@ -74,7 +74,7 @@ impl World {
 
     pub fn dry_run(&mut self, index: usize, boot: u32) -> DryRun {
         if self.reach(index, boot).is_err() || self.fails_read(index, 30) {
-            return DryRun::Failed("the machine is busy".to_owned());
+            return DryRun::Unanswered("the machine is busy".to_owned());
         }
         self.require(
             self.machines[index].rollback.is_none(),
@@ -105,7 +105,12 @@ impl World {
         }
         machine.saved = machine.runs;
         machine.rollback = None;
+        machine.open_record = machine.open_record.map(|_| OpenRecord::Sent);
         self.note(&format!("confirm {index}"));
+        self.end_exposures();
+        if self.fault(Fault::NoResponse(index), 60) {
+            return Answer::Unknown;
+        }
         Answer::Accepted
     }
 

@@ -337,6 +337,15 @@ impl Reader for Controller<'_, '_> {
         Ok(found.cloned().map(Parsed::from))
     }
 
+    async fn live_concerning_others(&self, _: &str) -> anyhow::Result<Vec<Stored>> {
+        let world = self.read_api("live_concerning_others").await?;
+        let objects = world.existing().map(|index| &world.machines[index].object);
+        Ok(objects
+            .filter(|machine| change::gate::concerns_others(machine))
+            .cloned()
+            .collect())
+    }
+
     async fn live_cluster(&self, _: &str) -> anyhow::Result<Option<Parsed<TalosCluster>>> {
         Ok(Some(
             self.read_api("live_cluster").await?.cluster.clone().into(),

@@ -3,6 +3,7 @@
 use super::patches::{Patches, Setting, Value};
 use super::scenario::Fault;
 use super::world::{WORKER, World};
+use crate::last_change::pending_change_id;
 use ichor_crds::{Acceptance, RebootPolicy, RiskyChange};
 use std::mem::replace;
 
@@ -32,6 +33,8 @@ pub enum Event {
     /// A person pauses or unpauses them.
     PauseOperations(bool),
     Accept,
+    /// A person lets Ichor stage the pending changes on all machines.
+    Stage,
     AddMachine,
     Upgrade,
     Restart,
@@ -52,7 +55,7 @@ impl World {
         } else {
             value
         };
-        match self.script.below(54) {
+        match self.script.below(55) {
             0..3 => Event::Edit(Setting::Sysctl, live),
             3..7 => Event::Edit(Setting::Env, value),
             7 => Event::Edit(Setting::Name, or_absent(Value::Sickens)),
@@ -80,6 +83,7 @@ impl World {
             46..48 => Event::RollingReboot(value.is_bad()),
             48..50 => Event::Cancel,
             50..52 => Event::PauseOperations(value != Value::Absent),
+            52 => Event::Stage,
             _ => Event::Restart,
         }
     }
@@ -161,6 +165,7 @@ impl World {
             Event::Cancel => self.cancel(|_| true),
             Event::PauseOperations(is_paused) => self.pause_operations(is_paused),
             Event::Accept => self.accept(|_| true),
+            Event::Stage => self.accept_pending_changes(),
             Event::AddMachine => {
                 self.add_machine(WORKER);
                 true
@@ -189,6 +194,19 @@ impl World {
         {
             self.allow_next_exposure();
         }
+        self.add_acceptances(entries)
+    }
+
+    fn accept_pending_changes(&mut self) -> bool {
+        let ids = self.objects().filter_map(pending_change_id);
+        let entries = ids
+            .map(|id| Acceptance::new(Acceptance::STAGE, id))
+            .collect();
+        self.add_acceptances(entries)
+    }
+
+    fn add_acceptances(&mut self, mut entries: Vec<Acceptance>) -> bool {
+        entries.retain(|entry| !self.cluster.spec.accept.contains(entry));
         self.edits += entries.len();
         self.cluster.spec.accept.extend_from_slice(&entries);
         self.report_edits();

@@ -7,6 +7,7 @@ use super::scenario::Fault;
 use super::schedule::let_others_run;
 use super::world::World;
 use crate::cluster::disruption::Transition as _;
+use crate::machines::change::proofs::Proofs;
 use crate::operation_reconciler::{self, Executor};
 use crate::operations::steps::{Progress, StepError, Task, Wait};
 use crate::operations::{Halt, OperationFacts, Report, Settings, answered, is_over, needs_lock};
@@ -71,6 +72,10 @@ impl Executor for Operator<'_, '_> {
         self.world().now()
     }
 
+    fn proofs(&self, _: &OperationFacts) -> Proofs {
+        self.world().memory.proofs("prod")
+    }
+
     async fn rollout_wait(&self, _: &OperationFacts, _: &[Task]) -> Option<Wait> {
         None
     }
@@ -121,16 +126,12 @@ impl Executor for Operator<'_, '_> {
 
     async fn run_steps(
         &self,
-        facts: &OperationFacts,
+        _: &OperationFacts,
         tasks: Vec<Task>,
         _: Option<&()>,
     ) -> anyhow::Result<Vec<Progress<Connection>>> {
         let world = self.request().await;
-        let step = |task: &Task| match world.wait_before_reboot(facts, task) {
-            Some(wait) => task.halted(Halt::Wait(wait)),
-            None => world.step(task),
-        };
-        Ok(tasks.iter().map(step).collect())
+        Ok(tasks.iter().map(|task| world.step(task)).collect())
     }
 
     async fn shut_down(&self, _: &mut OperationFacts) -> anyhow::Result<Report> {

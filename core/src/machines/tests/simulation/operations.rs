@@ -1,25 +1,25 @@
 //! The operations of the simulation, and what the machines respond to their steps.
 
 use super::controller;
+use super::patches::Patches;
 use super::schedule::Work;
 use super::world::{Machine, World};
 use crate::Parsed;
 use crate::cluster::drain::Drain;
 use crate::cluster::etcd::Etcd;
+use crate::last_change::has_deliverable_change;
 use crate::machines::Actor;
+use crate::machines::change::claims::claims;
 use crate::machines::change::gate::concerns_others;
-use crate::machines::testing::OpenTest;
 use crate::operations::preflight::{self, Hold, Readings};
 use crate::operations::reboot_policy::{self, is_policy_reboot};
 use crate::operations::steps::tests::{Fake, decided, succeeded};
-use crate::operations::steps::{Action, Drained, Halt, Presence, Progress, Task, Wait};
+use crate::operations::steps::{Action, Drained, Presence, Progress, Task};
 use crate::operations::{
-    self, OperationFacts, Procedure, Report, Settings, acting, boots, is_over, machines_to_read,
-    replans,
+    self, OperationFacts, Procedure, Report, Settings, acting, is_over, machines_to_read, replans,
 };
 use crate::talos::calls::{Answer, Cause, EtcdAnswer, Order, Stage};
 use crate::talos::controllers::NextBoot;
-use ichor_crds::conditions::machine::CLUSTER_TRANSITIONING;
 use ichor_crds::{EtcdMemberView, MachineOperationPhase, TalosMachine, TalosOperation};
 use ichor_machineconfig::{Difference, Effect};
 use k8s_openapi::jiff::Timestamp;
@@ -218,29 +218,6 @@ impl World {
         })
     }
 
-    fn open_tests(&self, machines: &[TalosMachine]) -> Vec<OpenTest> {
-        let operations = Vec::from_iter(&self.operations);
-        let age = self.memory.age(self.start + self.elapsed);
-        boots::open_tests(
-            machines,
-            &operations,
-            self.now(),
-            controller::LIMITS.test_limits().after_leading_for(age),
-        )
-    }
-
-    pub fn wait_before_reboot(&self, facts: &OperationFacts, task: &Task) -> Option<Wait> {
-        if !preflight::is_about_to_boot_change(task) {
-            return None;
-        }
-        let machines: Vec<_> = self
-            .objects()
-            .filter(|other| concerns_others(other))
-            .cloned()
-            .collect();
-        preflight::wait_before_reboot(facts, task, &machines, &self.open_tests(&machines))
-    }
-
     pub fn preflight(&self, snapshot: &OperationFacts, tasks: &[Task]) -> Option<Report> {
         let mut machines = snapshot.machines.clone();
         machines.extend(self.copies_of_stored(|other| {
@@ -254,13 +231,21 @@ impl World {
             plan: &Procedure::of_tasks(&self.cluster, tasks),
             now: snapshot.now,
         };
-        let boots = self
-            .machines
-            .iter()
-            .map(|machine| (machine.object.name_any(), next_boot(machine)));
+        let boots = self.machines.iter().enumerate().map(|(index, machine)| {
+            (
+                machine.object.name_any(),
+                next_boot(machine, self.wanted(index)),
+            )
+        });
         let readings = Readings {
             next_boots: Ok(boots.collect()),
-            tests: self.open_tests(&machines),
+            claims: claims(
+                &machines,
+                &self.cluster,
+                self.now(),
+                controller::LIMITS.claim_limits(),
+            ),
+            proofs: self.memory.proofs("prod"),
             ..Readings::default()
         };
         let mut findings = preflight::findings(&facts, &readings);
@@ -274,12 +259,6 @@ impl World {
         let index = machines.position(|machine| machine.object.name_any() == task.entry.name);
         let index = index.expect("a machine");
         let machine = &self.machines[index];
-        // The reboot policy reads the objects again before its call.
-        let is_before_call = task.entry.step.as_deref() == Some("rebooting")
-            && task.entry.recorded_request.is_none();
-        if task.terms.staged.is_some() && is_before_call && machine.saved != self.wanted(index) {
-            return task.halted(Halt::wait(CLUSTER_TRANSITIONING, "not wanted"));
-        }
         let member = |member: usize| EtcdMemberView {
             id: member.to_string(),
             healthy: !self.machines[member].runs.kill(),
@@ -296,6 +275,7 @@ impl World {
                 .is_sick()
                 .then(|| "the Node is not ready".to_owned()),
             silent_for: task.waited,
+            is_wanted: machine.saved == self.wanted(index),
             ..Fake::on_boot(&machine.boot.to_string(), (index, machine.boot))
         };
         fake.report.is_control_plane = self.is_control_plane(index);
@@ -350,7 +330,7 @@ impl World {
     }
 }
 
-fn next_boot(machine: &Machine) -> Result<NextBoot, String> {
+fn next_boot(machine: &Machine, wanted: Patches) -> Result<NextBoot, String> {
     if machine.is_silent() {
         return Err("it does not respond".to_owned());
     }
@@ -362,7 +342,12 @@ fn next_boot(machine: &Machine) -> Result<NextBoot, String> {
         is_live_since_1_14: false,
         note: None,
     };
-    let is_corrected = machine.saved.are_usable() && !machine.runs.are_usable();
+    let next = if has_deliverable_change(&machine.object) {
+        wanted
+    } else {
+        machine.saved
+    };
+    let is_corrected = next.are_usable() && !machine.runs.are_usable();
     Ok(NextBoot {
         failed: machine.failed_controllers(),
         staged: Some(Vec::from_iter(is_corrected.then_some(correction))),

@@ -20,7 +20,6 @@ impl World {
     pub fn restart(&mut self) {
         self.note("restart");
         for index in 0..self.machines.len() {
-            self.machines[index].stale = None;
             self.end_reconcile(index);
         }
         self.memory = Arc::new(SharedMemory::default());

@@ -7,6 +7,7 @@
 use super::operations::is_working;
 use super::patches::{Part, Patches, Setting, Value};
 use super::world::World;
+use ichor_crds::Acceptance;
 
 /// The start of the message of each check of safety.
 pub const UNSAFE: &str = "unsafe";
@@ -17,6 +18,16 @@ impl World {
     pub fn expose(&mut self, index: usize, sent: Patches) {
         self.end_exposures();
         let machine = &self.machines[index];
+        let change = sent.update(machine.role, machine.runs).id();
+        if self
+            .cluster
+            .spec
+            .accept
+            .contains(&Acceptance::new(Acceptance::STAGE, change))
+        {
+            self.staged_by_consent
+                .extend(sent.parts_since(machine.runs));
+        }
         if machine.runs.harm() {
             return;
         }

@@ -59,9 +59,7 @@ impl Rollout {
     ) -> Self {
         let mut rollout = Self::default();
         for machine in machines {
-            if let Some(current) = Current::resumed(machine, at, now) {
-                rollout.current.insert(machine.name_any(), current);
-            }
+            rollout.resume(machine, at, now);
             if let Some(status) = &machine.status
                 && let Some(change) = &status.rebooted_by_change
             {
@@ -69,6 +67,13 @@ impl Rollout {
             }
         }
         rollout
+    }
+
+    /// Continues the trial in the status of a machine, unless this process knows of one.
+    pub(crate) fn resume(&mut self, machine: &TalosMachine, at: Timestamp, now: Instant) {
+        if let Some(current) = Current::resumed(machine, at, now) {
+            self.current.entry(machine.name_any()).or_insert(current);
+        }
     }
 
     /// Saves the rollout state in a machine's status, so that another process can resume.
@@ -84,12 +89,6 @@ impl Rollout {
     /// Whether a machine is being changed on its own.
     pub(crate) fn is_alone(&self, machine: &str) -> bool {
         self.current.get(machine).is_some_and(|it| it.turn.alone)
-    }
-
-    /// Returns the turns of the machines that are being changed on their own.
-    pub(crate) fn turns_alone(&self) -> impl Iterator<Item = &Turn> {
-        let turns = self.current.values().map(|current| &current.turn);
-        turns.filter(|turn| turn.alone)
     }
 
     /// Whether a worker has just received a proven change. No machine waits for it, so its next regular check is soon enough.

@@ -1,8 +1,8 @@
 //! Decides whether a trial has passed, has failed, or goes on. `docs/development/changes.md` has a
 //! table of the outcomes.
 
+use crate::machines::STATIC_PODS_SETTLES;
 use crate::machines::change::defects::Usability;
-use crate::machines::testing::STATIC_PODS_SETTLES;
 use crate::machines::{Settings, Trial};
 use std::time::Duration;
 

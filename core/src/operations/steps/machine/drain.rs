@@ -3,7 +3,7 @@
 //! The step first checks that the machine may stop afterwards, so that no Node is drained in vain.
 
 use super::returned::{has_already_rebooted, resume_after_reboot};
-use super::stop::{require_staged_boot, require_stoppable};
+use super::stop::{require_reported_boot, require_stoppable};
 use super::upgrade::Software;
 use super::wipe::{Whereabouts, is_booting_without_etcd, locate_machine};
 use crate::cluster::drain::Drain;
@@ -103,7 +103,7 @@ fn drain_running_machine<F: Proof>(
     etcd: Option<&Etcd>,
     software: Option<&Software>,
 ) -> Decision<F> {
-    require_staged_boot(task, &report)?;
+    require_reported_boot(task, &report)?;
     if let Some(software) = software
         && let Some(progress) = software.back_to_pull_if_outdated(task)?
     {

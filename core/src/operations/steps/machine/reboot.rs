@@ -1,17 +1,19 @@
 //! Reboots the machine.
 //!
+//! Just before the call, the step has the machine's pending change staged (see `delivery`).
+//!
 //! The step ends when the machine is back, and is as healthy as before. In an upgrade that must use
 //! Talos's older `Upgrade` call, the same request also installs the image.
 
+use super::delivery;
 use super::returned::{await_health, has_already_rebooted, resume_after_reboot};
-use super::stop::{cycles_power, require_staged_boot, require_stoppable, required_boot_id};
+use super::stop::{cycles_power, require_reported_boot, require_stoppable, required_boot_id};
 use super::upgrade::{
     ADVICE_IF_BOOT_STALLS, ADVICE_IF_MACHINE_STAYS_DOWN, ADVICE_IF_TALOS_HANGS, Software,
     install_order,
 };
 use crate::cluster::etcd::Etcd;
 use crate::common::time::{elapsed, in_words};
-use crate::last_change::LastChange;
 use crate::operations::steps::action::Decision;
 use crate::operations::steps::baseline::Baseline;
 use crate::operations::steps::declaration::{Declaration, Purpose};
@@ -19,13 +21,13 @@ use crate::operations::steps::effect::{LOST_CONFIGURATION, WaitState, has_finish
 use crate::operations::steps::error::StepError;
 use crate::operations::steps::reader::{Contact, Proof, Reader, Report};
 use crate::operations::steps::rules::CallingStep;
-use crate::operations::steps::task::{Progress, State, Task};
+use crate::operations::steps::task::{Progress, Task};
 use crate::talos::calls::{Cause, EtcdAnswer, InstallCall, Method, Order, Power, Stage};
 use crate::talos::effect::{Call, Effect};
 use crate::talos::presence::Presence;
 use async_trait::async_trait;
 use ichor_crds::MachineOperationStatus;
-use ichor_crds::conditions::machine::{CLUSTER_TRANSITIONING, REBOOTING};
+use ichor_crds::conditions::machine::{CHANGE_PENDING, REBOOTING};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 pub(in crate::operations::steps) struct Reboot;
@@ -80,11 +82,7 @@ impl CallingStep for Reboot {
         reader: &dyn Reader<F>,
     ) -> Result<Self::Facts<F>, StepError> {
         let reader = reader.cluster()?;
-        let is_first_request = task.entry.recorded_request.is_none();
-        if task.terms.staged.is_some()
-            && is_first_request
-            && !reader.is_staged_config_wanted(task).await?
-        {
+        if delivery::needs_live_check(task) && !reader.is_staged_config_wanted(task).await? {
             return Ok(Facts::Unwanted);
         }
         let connection = reader.connect(task).await?.required()?;
@@ -107,7 +105,7 @@ impl CallingStep for Reboot {
     fn decide<F: Proof>(&self, task: &Task, facts: Facts<F>) -> Decision<F> {
         match facts {
             Facts::Unwanted => Err(StepError::wait(
-                CLUSTER_TRANSITIONING,
+                CHANGE_PENDING,
                 "its configuration or the reboot policy has just changed",
             )),
             Facts::AlreadyRebooted { report, is_healthy } => {
@@ -199,7 +197,7 @@ fn reboot<F>(task: &Task, machine: Machine<F>) -> Decision<F> {
         software,
         fresh,
     } = machine;
-    require_staged_boot(task, &report)?;
+    require_reported_boot(task, &report)?;
     if let Some(software) = &software
         && let Some(progress) = software.back_to_pull_if_outdated(task)?
     {
@@ -210,11 +208,8 @@ fn reboot<F>(task: &Task, machine: Machine<F>) -> Decision<F> {
     if let Some(progress) = baseline.interim_progress(task) {
         return Ok(progress.into());
     }
-    // A wait has cleared the start of the task, and changes have not given way to it since. So the
-    // start is stored before the operation looks at other machines for the last time
-    // [one-test-at-a-time].
-    if task.entry.started_at.is_none() && LastChange::of(&task.machine).newly_staged().is_some() {
-        return Ok(task.in_progress(State::Advanced).into());
+    if let Some(progress) = delivery::interim_progress(task, &boot_id)? {
+        return Ok(progress.into());
     }
     let uses_upgrade_call = software
         .is_some_and(|software| software.installation.is_none() && !software.uses_lifecycle_api());
@@ -239,6 +234,7 @@ fn reboot<F>(task: &Task, machine: Machine<F>) -> Decision<F> {
     };
     let mut progress = Reboot.record(task, order)?;
     progress.entry.boot_id = Some(boot_id);
+    delivery::note_outcome(task, &mut progress.entry);
     Ok(progress.into())
 }
 
@@ -250,11 +246,11 @@ fn may_lead_others(etcd: &Etcd) -> bool {
 
 /// Ends the step for a machine that is back and healthy.
 ///
-/// A machine that has rebooted for the reboot policy or into a staged configuration must first stay
-/// healthy for `limits.settle`, before other machines follow.
+/// A machine of the reboot policy, and the first worker to boot a change, must first stay healthy for
+/// `limits.settle`, before other machines follow.
 fn finish_when_settled<F>(task: &Task) -> Progress<F> {
     let healthy_since = task.entry.healthy_since.clone().unwrap_or(Time(task.now));
-    let must_settle = task.terms.must_settle || task.terms.staged.is_some();
+    let must_settle = task.terms.must_settle || task.terms.policy_reboot.is_some();
     if !must_settle || elapsed(healthy_since.0, task.now) >= task.limits.settle {
         return task.finished(None);
     }

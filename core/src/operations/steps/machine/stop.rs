@@ -67,13 +67,13 @@ pub(super) fn required_boot_id(report: &Report) -> Result<String, StepError> {
         .ok_or_else(|| StepError::wait(NOT_READY, text))
 }
 
-/// Waits if the task reboots the machine into a staged configuration, but the machine has rebooted
-/// since that configuration was staged. The reboot policy must not reboot it a second time.
-pub(super) fn require_staged_boot(task: &Task, report: &Report) -> Result<(), StepError> {
-    if let Some(staged) = &task.terms.staged
-        && staged.boot_id != report.boot_id
+/// Keeps the reboot policy from a machine that has rebooted since it reported its pending change. That
+/// boot may have activated the change.
+pub(super) fn require_reported_boot(task: &Task, report: &Report) -> Result<(), StepError> {
+    if let Some(reboot) = &task.terms.policy_reboot
+        && reboot.boot_id != report.boot_id
     {
-        let text = "the machine has rebooted since its configuration was staged";
+        let text = "the machine has rebooted since Ichor has compared its configuration";
         return Err(StepError::wait(NOT_READY, text));
     }
     Ok(())

@@ -54,7 +54,7 @@ pub trait ClusterReader<F>: Sync {
     async fn require_api_servers(&self, task: &Task) -> Result<(), StepError>;
 
     /// Whether Ichor's current objects still result in the configuration that is staged on the
-    /// machine [read-live-before-acting].
+    /// machine, and a reboot policy still wants its reboot [read-live-before-acting].
     async fn is_staged_config_wanted(&self, task: &Task) -> Result<bool, StepError>;
 
     /// Determines which data of the cluster a wipe would destroy; `None` if Kubernetes does not

@@ -51,6 +51,8 @@ pub(crate) struct Fake<F> {
     pub configuration: Option<Rendered>,
     pub presence: Presence,
     pub silent_for: Duration,
+    /// Whether the objects still result in the staged configuration.
+    pub is_wanted: bool,
     pub moved: Option<NodeAddress>,
     pub absence: SignsOfLife,
     pub is_member_gone: bool,
@@ -131,6 +133,7 @@ impl<F> Fake<F> {
                 stage: Stage::Running,
                 node_identity: None,
             },
+            is_wanted: true,
             silent_for: Duration::ZERO,
             moved: None,
             absence: SignsOfLife::default(),
@@ -246,7 +249,7 @@ impl<F: Proof + Sync + Clone> ClusterReader<F> for Fake<F> {
     }
 
     async fn is_staged_config_wanted(&self, _: &Task) -> Result<bool, StepError> {
-        Ok(true)
+        Ok(self.is_wanted)
     }
 
     async fn impact(&self, wipe: &Wipe) -> Option<Impact> {

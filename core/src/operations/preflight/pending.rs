@@ -1,0 +1,148 @@
+//! Checks what machines would boot into: a pending change, or a version of Talos that a cancelled
+//! upgrade has installed.
+
+use super::{Facts, Finding, Hold, Readings, by_machine};
+use crate::config::image::Installer;
+use crate::config::sections;
+use crate::last_change::{
+    ChangeState, deliverable_change, pending_blocker, staged_hash, trial_record,
+};
+use crate::machines::staged_warning;
+use crate::operations::steps::Step;
+use crate::operations::{Kind, Request};
+use crate::talos::calls::installation_on;
+use crate::talos::membership::ready;
+use crate::{HasConditions as _, MachineExt as _};
+use ichor_crds::TalosMachine;
+use ichor_crds::conditions::{NEEDS_REBOOT, machine as reason};
+use kube::ResourceExt as _;
+
+/// Warns if a reboot does not activate the pending change of its machine [send-with-reboot].
+pub(super) fn blocked_changes(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
+    let effect = match facts.request() {
+        Request::RollingReboot(block) if block.only_required == Some(true) => {
+            "the machine is skipped if its change is still held at its turn"
+        }
+        _ => "the reboot goes without the pending change if that is still held",
+    };
+    by_machine(facts.rebooted().filter_map(|machine| {
+        let text = format!("{effect}: {}", pending_blocker(machine)?);
+        Some((machine.label(), Finding::warning(text)))
+    }))
+}
+
+/// Lets a reboot wait before its drain for a verdict that is about to come [one-test-at-a-time]. Its
+/// change could not be staged before that.
+pub(super) fn claimed_changes(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding> {
+    let unstaged = facts
+        .rebooted()
+        .filter(|machine| staged_hash(machine).is_none());
+    by_machine(unstaged.filter_map(|machine| {
+        let pending = deliverable_change(machine)?;
+        let cause = readings
+            .claims
+            .iter()
+            .filter(|claim| claim.ends_by_itself() && claim.machine != machine.name_any())
+            .filter_map(|claim| claim.against(machine.spec.role, &readings.proofs))
+            .filter(|claim| claim.content.overlaps(&pending))
+            .min_by(|one, other| one.machine.cmp(&other.machine))?
+            .describe();
+        let finding = Finding::warning(format!("the reboot waits, because {cause}"));
+        Some((machine.label(), finding.holding(Hold::UntilChanged)))
+    }))
+}
+
+/// Warns if a reboot starts a version of Talos that an earlier upgrade has installed, unless this
+/// operation upgrades to the same version.
+pub(super) fn installed_versions(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
+    let requested_version = Kind::of(&facts.operation.spec).version;
+    by_machine(facts.rebooted().filter_map(|machine| {
+        let image = &installation_on(machine, machine.status.as_ref()?.boot_id.as_ref())?.image;
+        let version = Installer::parse(image).tag.unwrap_or(image);
+        let text =
+            format!("the reboot starts Talos {version}, which an earlier upgrade has installed");
+        (Some(version) != requested_version).then(|| (machine.label(), Finding::warning(text)))
+    }))
+}
+
+/// Warns if the only control plane boots new settings of etcd. etcd reads its settings only at a
+/// boot, so try mode cannot test them, and workers do not run etcd.
+pub(super) fn etcd_of_only_control_plane(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
+    let control_planes = facts
+        .machines
+        .iter()
+        .filter(|machine| machine.is_approved() && machine.is_control_plane())
+        .count();
+    if control_planes > 1 {
+        return Vec::new();
+    }
+    let text = "the only control plane boots new settings of etcd, and nothing undoes them. If etcd does not start, Kubernetes is down until you \
+                correct them and reboot again (docs/guides/own-cluster-down.md)";
+    let affected = facts
+        .rebooted()
+        .filter(|machine| machine.is_control_plane() && changes_etcd(machine));
+    by_machine(affected.map(|machine| (machine.label(), Finding::warning(text))))
+}
+
+/// Names the machines that a rolling reboot misses, because they have not reported their change yet.
+pub(super) fn not_yet_pending(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
+    if !matches!(facts.request(), Request::RollingReboot(_)) {
+        return Vec::new();
+    }
+    let text = "a change may be about to require a reboot there, and this reboot may miss it. If you wait until the status advises the reboot, a worker can boot the change first";
+    let late = facts
+        .machines
+        .iter()
+        .filter(|machine| is_about_to_need_reboot(machine));
+    by_machine(late.map(|machine| (machine.label(), Finding::warning(text))))
+}
+
+/// Whether a machine will report a pending change within minutes, without help. It waits for the end of a
+/// commit, or for the trial of its last change. A machine in try mode is not compared with its
+/// objects, so it may have such a change, too.
+pub fn is_about_to_need_reboot(machine: &TalosMachine) -> bool {
+    let Some(ready) = ready(machine) else {
+        return false;
+    };
+    let state = ChangeState::of(machine);
+    let awaits_person = machine
+        .status
+        .iter()
+        .any(|status| !status.awaiting_acceptance.is_empty());
+    let is_on_trial = trial_record(machine).is_some() && !state.is_judged();
+    let waits = ready.reason == reason::CHANGE_PENDING
+        || (ready.reason == reason::CLUSTER_TRANSITIONING && is_on_trial && !awaits_person);
+    let is_trying = [
+        reason::TRYING_API_SERVER,
+        reason::TRYING_KUBELET,
+        reason::TRYING_NETWORK,
+    ]
+    .contains(&ready.reason.as_str());
+    is_trying || (waits && machine.condition(NEEDS_REBOOT).is_some())
+}
+
+fn changes_etcd(machine: &TalosMachine) -> bool {
+    let is_of_etcd = |path: &String| {
+        matches!(
+            sections::of(path).as_str(),
+            "cluster.etcd" | "EtcdMemberConfig"
+        )
+    };
+    deliverable_change(machine).is_some_and(|change| change.paths().iter().any(is_of_etcd))
+}
+
+/// Warns if a machine is powered off with a staged configuration. A revert cannot reach the machine
+/// while it is off, so it will boot that configuration.
+pub(super) fn power_offs(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
+    let machines = facts
+        .plan
+        .batches
+        .iter()
+        .filter(|batch| batch.steps.contains(&Step::PowerOff))
+        .flat_map(|batch| &batch.machines);
+    by_machine(
+        machines.filter_map(|machine| {
+            Some((machine.label(), Finding::warning(staged_warning(machine)?)))
+        }),
+    )
+}
