@@ -3,7 +3,7 @@
 use super::has;
 use crate::machines::{NewCluster, ground};
 use anyhow::{Context as _, Result, ensure};
-use ichor_crds::conditions::machine::REBOOT_REQUIRED;
+use ichor_crds::conditions::machine::{CONVERGED, REBOOT_REQUIRED};
 use ichor_ground::controller::NAMESPACE;
 use ichor_ground::{ensure_eq, eventually};
 use ichor_simulator::NodeHandle;
@@ -63,44 +63,25 @@ async fn a_change_goes_in_the_order_of_harm_and_stays_on_the_machine_that_it_kil
     for node in cluster.fleet.nodes() {
         cluster.has_reason(node, REBOOT_REQUIRED).await?;
     }
-    worker.power_off();
-    cluster.wait_for_message(&other, "Do not reboot").await?;
+    cluster.stop_in_reboot(&worker).await?;
+    let failed = "has failed on machine gate-worker";
+    cluster.wait_for_message(&other, failed).await?;
     status_says("talosconfigpatch", "gate", "Stalled").await?;
     metrics_have(r#"node="gate-worker",role="worker",state="ChangeFailed",reason="",patch="gate""#)
         .await?;
     let new = cluster.approve_another("gate-worker-2").await?;
-    cluster
-        .wait_for_message(&new, "has failed on machine gate-worker")
-        .await?;
-    let boot = other.boot_id();
-    let reboot = json!({
-        "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosOperation", "metadata": {"name": "gate", "namespace": NAMESPACE},
-        "spec": {"clusterRef": {"name": "gate"}, "kind": "reboot", "node": {"name": other.hostname(), "noDrain": true}},
-    });
-    let kubectl = ground().await?.plane.kubectl();
-    kubectl.apply(&reboot.to_string()).await?;
-    let held = "--for=jsonpath={.status.findings[0].setting}=tryAgain";
-    kubectl
-        .run(&[
-            "wait",
-            "talosoperation/gate",
-            held,
-            "--timeout=2m",
-            "-n",
-            NAMESPACE,
-        ])
-        .await?;
-    ensure_eq!(other.boot_id(), boot);
+    cluster.wait_for_message(&new, failed).await?;
     ensure_eq!(new.applies(), []);
 
     // The worker stays down.
     cluster
         .patch(&with_servers("machine: {sysctls: {vm.order: \"1\"}}"))
         .await?;
-    eventually("the reboot and the new machine", async || {
-        Ok((other.boot_id() != boot && has(&new, "vm.order")?).then_some(()))
+    eventually("the new machine", async || {
+        Ok(has(&new, "vm.order")?.then_some(()))
     })
     .await?;
+    cluster.has_reason(&other, CONVERGED).await?;
     ensure!(
         !has(&other, "KILLS")? && !has(&new, "KILLS")?,
         "the change has spread"

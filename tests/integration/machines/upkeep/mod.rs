@@ -2,6 +2,7 @@
 
 mod addresses;
 mod advice;
+mod claims;
 mod conflicts;
 mod contract;
 mod endpoint;
@@ -11,15 +12,16 @@ mod gone;
 mod health;
 mod late;
 mod mistakes;
+mod pending;
 mod readiness;
 mod reasons;
 mod removal;
 mod rendered;
 mod replace;
+mod requests;
 mod requeues;
 mod secret;
 mod tags;
-mod testing;
 mod trial;
 mod unchanged;
 mod undone;
@@ -60,14 +62,20 @@ impl NewCluster {
         let plane = &ground().await?.plane;
         let cluster = Self::start_as(name, hosts, registered_in(plane)?).await?;
         cluster.approve().await?;
-        cluster.joined().await?;
+        cluster.use_kubernetes().await?;
+        Ok(cluster)
+    }
+
+    /// Waits until the machines have joined, and then gives them the endpoint of the API in which they register.
+    async fn use_kubernetes(&self) -> Result<()> {
+        let plane = &ground().await?.plane;
+        self.joined().await?;
         // A cluster whose API answers before would get no Bootstrap.
         let accept = json!([{"setting": "endpoint", "value": plane.url()}]);
         let spec = json!({"endpoint": plane.url(), "accept": accept});
-        cluster.set(&spec).await?;
-        cluster.all_have(plane.url()).await?;
-        cluster.joined().await?;
-        Ok(cluster)
+        self.set(&spec).await?;
+        self.all_have(plane.url()).await?;
+        self.joined().await
     }
 
     /// Changes the spec of the cluster, and waits until the controller knows it.
@@ -297,14 +305,13 @@ async fn revert_while_off(cluster: &NewCluster, node: &NodeHandle) -> Result<()>
     cluster.has_reason(node, CONVERGED).await?;
     cluster.patch("machine: {env: {REVERTED: \"yes\"}}").await?;
     cluster.has_reason(node, REBOOT_REQUIRED).await?;
-    node.power_off();
+    cluster.stop_in_reboot(node).await?;
     cluster.has_reason(node, CURRENT_CONFIG_UNAVAILABLE).await?;
     cluster.patch(&sysctl("vm.alone")).await?;
-    node.power_on();
+    node.hold_restart(false);
     cluster.has_reason(node, REBOOT_REQUIRED).await?;
     ensure!(has(node, "REVERTED")?, "the change was not applied");
-    node.power_off();
-    node.power_on();
+    cluster.request_reboot(node).await?.completes().await?;
     cluster.has_reason(node, CONVERGED).await?;
     ensure!(!has(node, "REVERTED")?, "the change was not reverted");
     Ok(())
@@ -353,7 +360,7 @@ async fn others_do_not_follow_a_machine_that_reboots_by_itself() -> Result<()> {
     Ok(())
 }
 
-/// [reboot-under-lock]
+/// [reboot-under-lock] [send-with-reboot]
 #[tokio::test]
 async fn machines_reboot_one_after_the_other() -> Result<()> {
     let hosts = [
@@ -370,6 +377,7 @@ async fn machines_reboot_one_after_the_other() -> Result<()> {
         for node in control_planes {
             node.hold_etcd(true);
         }
+        cluster.all_report(CONVERGED).await?;
         let boots = cluster.boots();
         if is_added {
             cluster.patch("machine: {env: {ROLLING: \"yes\"}}").await?;
@@ -385,6 +393,11 @@ async fn machines_reboot_one_after_the_other() -> Result<()> {
             Ok(((waiting, away) == (2, 1)).then_some(()))
         })
         .await?;
+        let worker = cluster.fleet.node("rolling-worker")?;
+        ensure!(
+            has(&worker, "ROLLING")? == is_added,
+            "a control plane has rebooted before the worker"
+        );
         for node in control_planes {
             node.hold_etcd(false);
         }

@@ -73,7 +73,9 @@ async fn check(plane: &ControlPlane, cluster: &NewCluster) -> Result<()> {
     ensure_eq!(cluster.calls("Reboot"), [0, 0]);
     set_policy(None).await?;
 
-    set_patch(PATCH.replace("KEPT_SETTING", "OTHER")).await?;
+    let stage = json!({"accept": [cluster.stage_acceptance(&cp).await?]});
+    set_spec(&kubectl, "taloscluster", NAME, &stage).await?;
+    cluster.observed().await?;
     is_left_alone(&cp, "a change for the next boot").await?;
     set_patch(PATCH.replace("vm.kept", "vm.other")).await?;
     is_left_alone(&cp, "a change without a reboot").await?;

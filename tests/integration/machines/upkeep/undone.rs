@@ -112,9 +112,9 @@ async fn a_staged_change_that_is_repaired_by_hand_waits_for_an_acceptance() -> R
         .patch_role("worker", "machine: {env: {BREAKS: \"yes\"}}")
         .await?;
     cluster.has_reason(&node, REBOOT_REQUIRED).await?;
-    node.power_off();
+    cluster.stop_in_reboot(&node).await?;
     node.set_pod_network(false);
-    node.power_on();
+    node.hold_restart(false);
     cluster.has_reason(&node, UNHEALTHY).await?;
 
     node.forget_calls();
@@ -127,5 +127,8 @@ async fn a_staged_change_that_is_repaired_by_hand_waits_for_an_acceptance() -> R
 
     let accepted = cluster.accept(&["--yes"], "").await?;
     ensure!(accepted.ok, "{accepted:?}");
-    cluster.is_saved(&node, "BREAKS").await
+    cluster.has_reason(&node, REBOOT_REQUIRED).await?;
+    cluster.request_reboot(&node).await?.completes().await?;
+    ensure!(has(&node, "BREAKS")?, "the change was not sent again");
+    Ok(())
 }

@@ -31,34 +31,6 @@ impl NewCluster {
         kubectl.apply(&patch.to_string()).await.map(drop)
     }
 
-    /// Creates an operation with the name of the cluster.
-    async fn request_reboot(&self, node: &NodeHandle) -> Result<()> {
-        let reboot = json!({
-            "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosOperation", "metadata": {"name": self.name, "namespace": NAMESPACE},
-            "spec": {"clusterRef": {"name": self.name}, "kind": "reboot", "node": {"name": node.hostname(), "noDrain": true}},
-        });
-        let kubectl = ground().await?.plane.kubectl();
-        kubectl.apply(&reboot.to_string()).await.map(drop)
-    }
-
-    async fn operation_says(&self, text: &str) -> Result<()> {
-        let kubectl = ground().await?.plane.kubectl();
-        let get = [
-            "get",
-            "talosoperation",
-            self.name,
-            "-n",
-            NAMESPACE,
-            "-o=jsonpath={.status}",
-        ];
-        eventually(text, async || {
-            let status = kubectl.run(&get).await?;
-            ensure!(status.contains(text), "{status}");
-            Ok(Some(()))
-        })
-        .await
-    }
-
     async fn message_of(&self, node: &NodeHandle, kind: &str) -> Result<Option<String>> {
         let status = self.stored(node).await?.status.unwrap_or_default();
         let mut all = status.conditions.into_iter();
@@ -177,12 +149,12 @@ async fn a_reboot_into_a_failing_controller_waits_for_a_person() -> Result<()> {
     node.edit_config(&config.replace("maxPods: 217", "maxPod: 217"))?;
 
     let boot = node.boot_id();
-    cluster.request_reboot(&node).await?;
-    cluster.operation_says(KUBELET).await?;
+    let reboot = cluster.request_reboot(&node).await?;
+    reboot.says(KUBELET).await?;
     ensure_eq!(node.boot_id(), boot);
     let accept = json!({"accept": [{"setting": "failingController", "value": "byhand-worker"}]});
     let kubectl = ground().await?.plane.kubectl();
-    set_spec(&kubectl, "talosoperation", cluster.name, &accept).await?;
+    set_spec(&kubectl, "talosoperation", &reboot.name, &accept).await?;
     eventually("the reboot", async || {
         Ok((node.boot_id() != boot).then_some(()))
     })
@@ -259,13 +231,16 @@ async fn a_patch_waits_while_an_operation_has_another_control_plane() -> Result<
     cluster.settled().await?;
     // The machine stays healthy, so only the operation shows what is about to happen.
     rebooted.fault(Fault::on("Reboot", Action::Hold));
-    cluster.request_reboot(&rebooted).await?;
-    cluster.operation_says("recordedAt").await?;
+    let reboot = cluster.request_reboot(&rebooted).await?;
+    reboot.says("recordedAt").await?;
     cluster.patch(&sysctl("vm.beside")).await?;
     for host in &hosts[1..] {
         let other = cluster.fleet.node(host)?;
-        let waits = "operation beside has another control plane in progress";
-        cluster.wait_for_message(&other, waits).await?;
+        let waits = format!(
+            "operation {} has another control plane in progress",
+            reboot.name
+        );
+        cluster.wait_for_message(&other, &waits).await?;
         ensure!(!has(&other, "vm.beside")?, "{host} is changed");
     }
     rebooted.clear_faults();
@@ -285,24 +260,30 @@ async fn a_staged_typo_stops_at_a_worker_before_the_only_control_plane() -> Resu
     for node in cluster.fleet.nodes() {
         cluster.has_reason(node, REBOOT_REQUIRED).await?;
     }
-    let reboot = json!({
-        "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosOperation", "metadata": {"name": cluster.name, "namespace": NAMESPACE},
-        "spec": {"clusterRef": {"name": cluster.name}, "kind": "reboot", "rollingReboot": {"onlyRequired": true}},
-    });
-    ground()
-        .await?
-        .plane
-        .kubectl()
-        .apply(&reboot.to_string())
-        .await?;
-    cluster.operation_says(WORKER_FIRST).await?;
+    let required = json!({"kind": "reboot", "rollingReboot": {"onlyRequired": true}});
+    let reboot = cluster.request(required).await?;
+    reboot.says(WORKER_FIRST).await?;
     cluster.wait_for_message(&worker, KUBELET).await?;
     ensure_eq!(cluster.calls("Reboot"), [0, 1]);
 
+    // The revert gets through although the operation still waits for the worker.
     cluster.delete_patch().await?;
-    cluster
-        .has_reason(&cluster.fleet.node("canary-cp")?, CONVERGED)
-        .await
+    eventually("the revert to be staged", async || {
+        let saved = worker.persistent_config().context("a configuration")?;
+        ensure!(
+            !saved.contains("CANARY"),
+            "{:?}",
+            cluster.ready(&worker).await?
+        );
+        Ok(Some(()))
+    })
+    .await?;
+    worker.power_off();
+    worker.power_on();
+    reboot.completes().await?;
+    cluster.all_report(CONVERGED).await?;
+    ensure_eq!(cluster.calls("Reboot"), [0, 1]);
+    Ok(())
 }
 
 #[tokio::test]
@@ -332,8 +313,8 @@ async fn subnets_without_an_address_hold_their_patch_and_then_the_reboot() -> Re
     eventually("the list", async || Ok(has(&node, wrong)?.then_some(()))).await?;
     cluster.settled().await?;
     let boot = node.boot_id();
-    cluster.request_reboot(&node).await?;
-    cluster.operation_says("validSubnets selects none").await?;
+    let reboot = cluster.request_reboot(&node).await?;
+    reboot.says("validSubnets selects none").await?;
     ensure_eq!(node.boot_id(), boot);
 
     cluster.patch_role("worker", &patch("127.0.0.0/8")).await?;
@@ -358,6 +339,7 @@ async fn a_boot_that_is_stuck_at_a_file_is_rebooted_into_its_revert() -> Result<
     let node = cluster.fleet.node(hosts[1])?;
     cluster.patch_role("worker", "machine: {files: [{op: overwrite, path: /etc/no-such-file, content: a, permissions: 0o644}]}").await?;
     cluster.has_reason(&node, REBOOT_REQUIRED).await?;
+    cluster.stage(&node, "no-such-file").await?;
     node.power_off();
     node.power_on();
     cluster

@@ -2,12 +2,11 @@
 //! a settle time of an hour, no test gets a verdict. The simulation in `core` tests the rule itself.
 
 use super::has;
-use crate::machines::{NewCluster, ground, own_ground, set_status};
+use super::mistakes::sent;
+use crate::machines::{NewCluster, own_ground, set_status};
 use anyhow::{Result, ensure};
 use ichor_crds::conditions::machine::REBOOT_REQUIRED;
-use ichor_ground::controller::NAMESPACE;
 use ichor_ground::{ensure_eq, eventually};
-use ichor_simulator::NodeHandle;
 use serde_json::json;
 
 #[tokio::test]
@@ -55,47 +54,25 @@ async fn a_rolling_reboot_asks_again_before_its_call() -> Result<()> {
     for worker in [&first, &second] {
         cluster.has_reason(worker, REBOOT_REQUIRED).await?;
     }
-    first.power_off();
-    first.power_on();
-    eventually("the status to show the boot", async || {
-        let status = cluster.stored(&first).await?.status.unwrap_or_default();
-        Ok((status.boot_id == Some(first.boot_id())).then_some(()))
-    })
-    .await?;
+    cluster.request_reboot(&first).await?.completes().await?;
+    let claim = "machine booted-worker-1 must first stay healthy with the same change";
+    let early = cluster.request_reboot(&second).await?;
+    early
+        .says(&format!("the reboot waits, because {claim}"))
+        .await?;
+    early.cancel().await?;
 
     // The operation is past its checks and its drain, as if the boot had come after them.
-    let kubectl = ground().await?.plane.kubectl();
-    let reboot = json!({
-        "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosOperation", "metadata": {"name": "booted", "namespace": NAMESPACE},
-        "spec": {"clusterRef": {"name": "booted"}, "kind": "reboot", "rollingReboot": {}, "paused": true},
-    });
-    kubectl.apply(&reboot.to_string()).await?;
-    waits_because("a pause was requested").await?;
-    let entry =
-        json!({"name": name_of(&second), "phase": "InProgress", "step": "rebooting", "batch": 1});
-    set_status("talosoperation", "booted", &json!({"machines": [entry]})).await?;
-    let resume = json!({"spec": {"paused": false}});
-    let resumed = kubectl
-        .merge("talosoperation", "booted", &resume, &[])
-        .await?;
-    ensure!(resumed.ok, "{resumed:?}");
-    waits_because("the reboot waits, because machine booted-worker-1").await?;
-    ensure_eq!(cluster.calls("Reboot"), [0; 3]);
+    let paused = json!({"kind": "reboot", "rollingReboot": {}, "paused": true});
+    let late = cluster.request(paused).await?;
+    late.says("a pause was requested").await?;
+    let name = second.uuid().to_lowercase();
+    let entry = json!({"name": name, "phase": "InProgress", "step": "rebooting", "batch": 1});
+    set_status("talosoperation", &late.name, &json!({"machines": [entry]})).await?;
+    late.set_paused(false).await?;
+    late.says("deliveryRequest").await?;
+    late.says(claim).await?;
+    ensure_eq!(sent(&second), []);
+    ensure_eq!(cluster.calls("Reboot"), [0, 1, 0]);
     Ok(())
-}
-
-fn name_of(node: &NodeHandle) -> String {
-    node.uuid().to_lowercase()
-}
-
-async fn waits_because(text: &str) -> Result<()> {
-    let kubectl = ground().await?.plane.kubectl();
-    let messages = "-o=jsonpath={.status.conditions[*].message}";
-    let get = ["get", "talosoperation/booted", "-n", NAMESPACE, messages];
-    eventually(text, async || {
-        let found = kubectl.run(&get).await?;
-        ensure!(found.contains(text), "{found}");
-        Ok(Some(()))
-    })
-    .await
 }
