@@ -427,7 +427,7 @@ spec:
                   description: A setting with the new value that Ichor may send to machines.
                   properties:
                     setting:
-                      description: "Kind of a risky change: \"endpoint\", \"removeAddress\", \"sharedAddress\", \"cni\", \"kubePrism\", \"hostDNS\" (CoreDNS loses the resolver of the host), \"nameServers\" (CoreDNS loses a name server), \"diskEncryption\", \"hostname\", \"closedPort\" (stop checking that the Kubernetes API is reachable), \"closedToPods\" (a firewall blocks Ichor's Pods), \"outsideSubnets\" (etcd or kubelet subnets match no address), \"withoutVIP\", \"withoutTry\" (no try mode), \"tryAgain\" (resend a failed change), \"nextBoot\" (discard a staged configuration), \"untestedTalos\", \"pruned\" (all patches from Git were deleted), \"otherSettings\" (changes too many to list), or the path of a setting as \"ichor config diff\" prints it. For a failed preflight check of an operation: \"overlay\", \"removeFromImage\", \"lastHealthyNode\", \"closedBudget\" (a PodDisruptionBudget allows no eviction), \"lastReplica\", \"blockingPod\", \"cephWarning\" or \"failingController\"."
+                      description: "Kind of a risky change: \"endpoint\", \"removeAddress\", \"sharedAddress\", \"cni\", \"kubePrism\", \"hostDNS\" (CoreDNS loses the resolver of the host), \"nameServers\" (CoreDNS loses a name server), \"diskEncryption\", \"hostname\", \"closedPort\" (stop checking that the Kubernetes API is reachable), \"closedToPods\" (a firewall blocks Ichor's Pods), \"outsideSubnets\" (etcd or kubelet subnets match no address), \"withoutVIP\", \"withoutTry\" (no try mode), \"tryAgain\" (resend a failed change), \"stage\" (save a change that needs a reboot on all machines), \"nextBoot\" (discard a staged configuration), \"untestedTalos\", \"pruned\" (all patches from Git were deleted), \"otherSettings\" (changes too many to list), or the path of a setting as \"ichor config diff\" prints it. For a failed preflight check of an operation: \"overlay\", \"removeFromImage\", \"lastHealthyNode\", \"closedBudget\" (a PodDisruptionBudget allows no eviction), \"lastReplica\", \"blockingPod\", \"cephWarning\" or \"failingController\"."
                       maxLength: 512
                       minLength: 1
                       type: string
@@ -516,6 +516,32 @@ spec:
                 required:
                 - message
                 - reason
+                type: object
+              delivery:
+                description: >-
+                  Whether the reboot that an operation is about to request activates the pending
+                  change.
+                properties:
+                  message:
+                    description: What keeps the change from the machine.
+                    maxLength: 4096
+                    type: string
+                  outcome:
+                    description: "Staged: the next boot has the change. Waiting: not decided yet. Without: the next boot has the running configuration."
+                    enum:
+                    - Staged
+                    - Waiting
+                    - Without
+                    type: string
+                  request:
+                    description: >-
+                      ID of the request, as in status.machines[].deliveryRequest of the
+                      TalosOperation.
+                    maxLength: 128
+                    type: string
+                required:
+                - outcome
+                - request
                 type: object
               encryption:
                 description: "For a control plane: settings that a new control plane must match."
@@ -1010,8 +1036,8 @@ spec:
                 type: boolean
               reboot:
                 description: >-
-                  Reboot that a configuration change requires. Ichor saves this field before it
-                  asks Talos to reboot, so that it never asks twice.
+                  Reboot that a pending configuration change requires. The machine gets the
+                  change when Ichor reboots it.
                 properties:
                   acceptedAt:
                     description: >-
@@ -1024,6 +1050,10 @@ spec:
                       Whether Ichor may now reboot the machine automatically, under rebootPolicy
                       rolling of the TalosCluster.
                     type: boolean
+                  blockedBy:
+                    description: Why a reboot would go without the change.
+                    maxLength: 4096
+                    type: string
                   bootID:
                     description: >-
                       Boot ID of the machine before the reboot. If the machine later reports another
@@ -1032,8 +1062,8 @@ spec:
                     type: string
                   change:
                     description: >-
-                      ID of the staged configuration change that requires the reboot. Machines that
-                      have staged the same settings and values share it.
+                      ID of the configuration change that requires the reboot. Machines that wait for
+                      the same settings and values share it.
                     maxLength: 64
                     type: string
                   configHash:
@@ -1052,6 +1082,19 @@ spec:
                       Name of the TalosOperation that is draining or rebooting the machine. The times
                       in status.reboot are copied from that operation's status.
                     maxLength: 253
+                    type: string
+                  parts:
+                    description: >-
+                      Settings and list items of the pending change, as in
+                      status.unprovenChange.parts.
+                    items:
+                      maxLength: 128
+                      type: string
+                    maxItems: 128
+                    type: array
+                  pendingSince:
+                    description: Time since which the change has been pending.
+                    format: date-time
                     type: string
                   recordedAt:
                     description: >-
@@ -1143,6 +1186,41 @@ spec:
                 description: Machine stage as reported by Talos.
                 maxLength: 32
                 type: string
+              staged:
+                description: >-
+                  Configuration that Ichor has saved for the machine's next boot. Ichor saves
+                  this field before it sends the configuration.
+                properties:
+                  bootID:
+                    description: Boot ID of the machine when Ichor staged the change.
+                    maxLength: 64
+                    type: string
+                  change:
+                    description: ID of the staged change.
+                    maxLength: 64
+                    type: string
+                  configHash:
+                    description: Hash of the staged configuration.
+                    maxLength: 128
+                    type: string
+                  purpose:
+                    description: "Reboot: an operation is about to reboot the machine. Repair: a change has broken the machine. Accepted: spec.accept has \"stage\". Absent if the change was staged before Ichor was upgraded."
+                    enum:
+                    - Reboot
+                    - Repair
+                    - Accepted
+                    type: string
+                  state:
+                    description: "Recorded: Talos has not responded yet. Saved: the change is on the disk. Withdrawing: Ichor is removing it."
+                    enum:
+                    - Recorded
+                    - Saved
+                    - Withdrawing
+                    type: string
+                required:
+                - configHash
+                - state
+                type: object
               talosVersion:
                 description: Last observed Talos version.
                 maxLength: 64
@@ -1206,6 +1284,10 @@ spec:
                   healthy with. If the change is undone outside Ichor, Ichor sends it again only after
                   you accept that in the TalosCluster's spec.accept.
                 properties:
+                  bootedAt:
+                    description: "For a change that needs a reboot: time when Ichor first saw the machine on its next boot."
+                    format: date-time
+                    type: string
                   hash:
                     description: >-
                       Hash of the whole configuration sections, such as machine.kubelet, that the
@@ -1245,7 +1327,9 @@ spec:
                     type: boolean
                 type: object
               unsafeToReboot:
-                description: Why the machine must not boot its staged change.
+                description: >-
+                  Why the machine must not boot a change that was staged before Ichor was
+                  upgraded, until Ichor has withdrawn it.
                 maxLength: 4096
                 type: string
               virtualAddresses:

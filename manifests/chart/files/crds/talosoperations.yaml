@@ -59,7 +59,7 @@ spec:
                   description: A setting with the new value that Ichor may send to machines.
                   properties:
                     setting:
-                      description: "Kind of a risky change: \"endpoint\", \"removeAddress\", \"sharedAddress\", \"cni\", \"kubePrism\", \"hostDNS\" (CoreDNS loses the resolver of the host), \"nameServers\" (CoreDNS loses a name server), \"diskEncryption\", \"hostname\", \"closedPort\" (stop checking that the Kubernetes API is reachable), \"closedToPods\" (a firewall blocks Ichor's Pods), \"outsideSubnets\" (etcd or kubelet subnets match no address), \"withoutVIP\", \"withoutTry\" (no try mode), \"tryAgain\" (resend a failed change), \"nextBoot\" (discard a staged configuration), \"untestedTalos\", \"pruned\" (all patches from Git were deleted), \"otherSettings\" (changes too many to list), or the path of a setting as \"ichor config diff\" prints it. For a failed preflight check of an operation: \"overlay\", \"removeFromImage\", \"lastHealthyNode\", \"closedBudget\" (a PodDisruptionBudget allows no eviction), \"lastReplica\", \"blockingPod\", \"cephWarning\" or \"failingController\"."
+                      description: "Kind of a risky change: \"endpoint\", \"removeAddress\", \"sharedAddress\", \"cni\", \"kubePrism\", \"hostDNS\" (CoreDNS loses the resolver of the host), \"nameServers\" (CoreDNS loses a name server), \"diskEncryption\", \"hostname\", \"closedPort\" (stop checking that the Kubernetes API is reachable), \"closedToPods\" (a firewall blocks Ichor's Pods), \"outsideSubnets\" (etcd or kubelet subnets match no address), \"withoutVIP\", \"withoutTry\" (no try mode), \"tryAgain\" (resend a failed change), \"stage\" (save a change that needs a reboot on all machines), \"nextBoot\" (discard a staged configuration), \"untestedTalos\", \"pruned\" (all patches from Git were deleted), \"otherSettings\" (changes too many to list), or the path of a setting as \"ichor config diff\" prints it. For a failed preflight check of an operation: \"overlay\", \"removeFromImage\", \"lastHealthyNode\", \"closedBudget\" (a PodDisruptionBudget allows no eviction), \"lastReplica\", \"blockingPod\", \"cephWarning\" or \"failingController\"."
                       maxLength: 512
                       minLength: 1
                       type: string
@@ -908,7 +908,9 @@ spec:
                       maxLength: 64
                       type: string
                     change:
-                      description: "For a reboot that rebootPolicy rolling started: ID of the configuration change that requires the reboot, as in status.reboot.change of its TalosMachine."
+                      description: >-
+                        ID of the pending configuration change that the reboot is to activate, as in
+                        status.reboot.change of its TalosMachine.
                       maxLength: 64
                       type: string
                     completedAt:
@@ -918,6 +920,23 @@ spec:
                     cordoned:
                       description: Whether Ichor cordoned the Kubernetes Node and will uncordon it.
                       type: boolean
+                    deliveryRequest:
+                      description: >-
+                        Request to stage the machine's pending change, just before its reboot.
+                        status.delivery of the TalosMachine has the response.
+                      properties:
+                        id:
+                          description: ID, which no other request has.
+                          maxLength: 128
+                          type: string
+                        since:
+                          description: Time of the request.
+                          format: date-time
+                          type: string
+                      required:
+                      - id
+                      - since
+                      type: object
                     etcdMemberID:
                       description: ID of the etcd member that is removed with the machine, as lower-case hex.
                       maxLength: 32
@@ -926,7 +945,7 @@ spec:
                       description: "In a rollout: whether a step, such as a drain, failed on this machine. The operation pauses when the other machines of the batch are done."
                       type: boolean
                     healthySince:
-                      description: "For a reboot that activates a staged configuration: time since which the rebooted machine has been healthy. It must stay healthy for a while before others follow."
+                      description: "For a reboot that activates a configuration change: time since which the rebooted machine has been healthy. It must stay healthy for a while before others follow."
                       format: date-time
                       type: string
                     hostname:
@@ -1006,6 +1025,10 @@ spec:
                     returnedUnhealthy:
                       description: Whether the machine was unhealthy after its reboot, or could not be uncordoned.
                       type: boolean
+                    skippedChange:
+                      description: Why the machine was rebooted without its pending change.
+                      maxLength: 1024
+                      type: string
                     startedAt:
                       description: Start time.
                       format: date-time
@@ -1095,7 +1118,7 @@ spec:
                 - Completed
                 type: string
               rebootOrder:
-                description: "With only one control plane: which machine boots a staged change first."
+                description: "In a rolling reboot: which machine boots a pending change first."
                 enum:
                 - WorkerFirst
                 - ControlPlaneFirst
