@@ -1,7 +1,7 @@
 //! Interrupts the leader at a point while it works.
 
 use crate::crash::calls::{INSTALL, UPLOAD, changes_machine, plain};
-use crate::crash::points::{Interruption, Point, Site, describe};
+use crate::crash::points::{Interruption, Point, Scenario, Site, describe};
 use crate::crash::work::{End, Work};
 use anyhow::{Result, bail};
 use ichor_ground::interceptor::{Breakpoint, Interceptor};
@@ -150,10 +150,14 @@ struct Called {
 
 impl Called {
     /// Whether the node shows the effect of the call.
-    fn shows(&self, method: &str) -> Result<bool> {
+    fn shows(&self, scenario: Scenario, method: &str) -> Result<bool> {
         let node = &self.node;
         let has_stopped = node.stage() != Stage::Running || node.boot_id() != self.boot;
+        let has_stage = node.persistent_config() != node.config();
         Ok(match method {
+            "ApplyConfiguration (staged)" => has_stage || has_stopped,
+            // This is the withdrawal.
+            "ApplyConfiguration" if scenario == Scenario::CancelledReboot => !has_stage,
             "Reset" | "Reboot" | "Shutdown" | "Upgrade" => has_stopped,
             // An earlier call of the same work may have changed the configuration.
             "ApplyConfiguration (try)" | "ApplyConfiguration" => {
@@ -167,8 +171,8 @@ impl Called {
                 database.size == database.size_in_use
             }
             "EtcdAlarmDisarm" => node.database()?.alarms.is_empty(),
-            // This node shows neither a configuration for its next boot nor the removal of another member from etcd.
-            "ApplyConfiguration (staged)" | "EtcdRemoveMemberByID" => true,
+            // This node does not show the removal of another member from etcd.
+            "EtcdRemoveMemberByID" => true,
             read if !changes_machine(read) => true,
             other => bail!("nothing shows the effect of {other}"),
         })
@@ -199,7 +203,7 @@ impl<'a> Trigger<'a> {
                 let node = work.node(node)?;
                 let action = action(point.interruption);
                 let fault = if changes_machine(method) {
-                    Fault::on(plain(method), action)
+                    Fault::on(plain(method), action).except_dry_runs()
                 } else {
                     Fault::always(action)
                 };
@@ -237,7 +241,7 @@ impl<'a> Trigger<'a> {
             return Ok(());
         };
         eventually("the effect of the call", async || {
-            Ok(called.shows(method)?.then_some(()))
+            Ok(called.shows(self.point.scenario, method)?.then_some(()))
         })
         .await
     }

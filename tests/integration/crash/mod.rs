@@ -5,13 +5,16 @@
 //! first configuration and one reboot on a boot, one Bootstrap in an attempt, and one request of each kind for a machine in an attempt of an
 //! operation. If one of them was lost, a condition says what a person can do, and this must work.
 //!
-//! `make test-more` runs a sample, which includes a point at a call or a record of each scenario. `make crash` runs all points. Variables:
+//! `make test-more` runs a sample, which includes a point at a call or a record of each scenario except `CancelledReboot`. `make crash` runs
+//! all points. Variables:
 //!
 //! - `ICHOR_CRASH_SCENARIOS` selects the scenarios whose name contains it, such as `Upgrade`. Separate several texts with `|`.
 //! - `ICHOR_CRASH_POINTS` is `all`, `calls` for the calls that change a machine and their records, or such texts for the descriptions of points.
+//!   With `calls:Kill`, the description of such a call or record must also contain `Kill`.
 //! - `ICHOR_CRASH_PROGRAM` is the path of another build of Ichor, and `ICHOR_CRASH_RUNNERS` the number of control planes.
 
 pub mod calls;
+mod cancelled;
 mod interruption;
 mod new_machine;
 mod objects;
@@ -24,6 +27,7 @@ mod work;
 
 use crate::common;
 use anyhow::{Context as _, Result, bail, ensure};
+use cancelled::CancelledReboot;
 use futures::future::try_join_all;
 use ichor_crds::OperationKind;
 use ichor_ground::pki::KubernetesCa;
@@ -76,7 +80,8 @@ const RECORDING_LEASES: [(&str, &str); 3] = [
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn work_that_is_interrupted_at_any_point_sends_each_call_at_most_once() -> Result<()> {
-    let scenarios = scenarios()?;
+    let wanted = std::env::var("ICHOR_CRASH_POINTS").ok();
+    let scenarios = scenarios(wanted.is_none())?;
     let runners = std::env::var("ICHOR_CRASH_RUNNERS").map_or(Ok(RUNNERS), |text| text.parse());
     let runners = runners.ok().filter(|number| *number > 0);
     let number = runners.context("ICHOR_CRASH_RUNNERS must be a number from 1")?;
@@ -88,12 +93,14 @@ async fn work_that_is_interrupted_at_any_point_sends_each_call_at_most_once() ->
         runner.record(own.copied())
     });
     let points = try_join_all(recorded).await?.concat();
-    let wanted = std::env::var("ICHOR_CRASH_POINTS").ok();
     let is_chosen = |point: &Point| match wanted.as_deref() {
         None => point.is_important() || point.is_sampled(),
         Some("all") => true,
         Some("calls") => point.must_be_reached(),
-        Some(texts) => contains_any(&point.to_string(), texts),
+        Some(texts) => match texts.strip_prefix("calls:") {
+            Some(texts) => point.must_be_reached() && contains_any(&point.to_string(), texts),
+            None => contains_any(&point.to_string(), texts),
+        },
     };
     let chosen: Vec<&Point> = points.iter().filter(|point| is_chosen(point)).collect();
 
@@ -133,8 +140,12 @@ async fn work_that_is_interrupted_at_any_point_sends_each_call_at_most_once() ->
 }
 
 /// Returns the scenarios that `ICHOR_CRASH_SCENARIOS` selects, by default all.
-fn scenarios() -> Result<Vec<Scenario>> {
+fn scenarios(is_sample: bool) -> Result<Vec<Scenario>> {
     let mut all = SCENARIOS.to_vec();
+    // Each of its runs needs three stages and two boots, which is too slow for the sample.
+    if !is_sample {
+        all.push(Scenario::CancelledReboot);
+    }
     for (scenario, _) in calls::recorded() {
         if !all.contains(&scenario) {
             all.push(scenario);
@@ -338,6 +349,9 @@ async fn prepare(planes: &Planes, scenario: Scenario, is_withheld: bool) -> Resu
         }
         Scenario::Drift | Scenario::Reboot | Scenario::Try => {
             Box::new(Upkeep::prepare(replicas, scenario, &name).await?)
+        }
+        Scenario::CancelledReboot => {
+            Box::new(Box::pin(CancelledReboot::prepare(replicas, &name)).await?)
         }
         Scenario::Operation(kind) => Box::new(operation(kind).await?),
         Scenario::OlderUpgrade => Box::new(operation(OperationKind::TalosUpgrade).await?),

@@ -40,6 +40,14 @@ pub fn control_plane(cluster: &str, node: &NodeHandle) -> Value {
     })
 }
 
+/// Returns a TalosOperation.
+pub fn operation(name: &str, spec: &Value) -> Value {
+    json!({
+        "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosOperation",
+        "metadata": {"name": name, "namespace": NAMESPACE}, "spec": spec,
+    })
+}
+
 /// Applies an object. The replica that admits it may have just ended.
 pub async fn apply(kubectl: &Kubectl, object: &Value) -> Result<()> {
     eventually("an object to be admitted", async || {
@@ -54,6 +62,15 @@ pub async fn merge(kubectl: &Kubectl, kind: &str, name: &str, change: &Value) ->
         let changed = kubectl.merge(kind, name, change, &[]).await?;
         ensure!(changed.ok, "{changed:?}");
         Ok(Some(()))
+    })
+    .await
+}
+
+/// Waits until no machine has another configuration on its disk than it runs [send-with-reboot].
+pub async fn wait_until_nothing_is_staged(nodes: &[NodeHandle]) -> Result<()> {
+    eventually("the withdrawal of all stages", async || {
+        let is_clean = |node: &NodeHandle| node.persistent_config() == node.config();
+        Ok(nodes.iter().all(is_clean).then_some(()))
     })
     .await
 }

@@ -3,7 +3,7 @@
 
 use crate::crash::Planes;
 use crate::crash::calls::{UPLOAD, changes_machine};
-use crate::crash::objects::{merge, wait_until_unlocked};
+use crate::crash::objects::{merge, operation, wait_until_unlocked};
 use crate::crash::points::Scenario;
 use crate::crash::target::Target;
 use crate::crash::work::{End, Work, describe, is_rejected};
@@ -65,10 +65,7 @@ impl Operation {
 
     async fn create(&self) -> Result<()> {
         let name = &self.target.cluster.name;
-        let operation = json!({
-            "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosOperation",
-            "metadata": {"name": name, "namespace": NAMESPACE}, "spec": self.target.spec,
-        });
+        let operation = operation(name, &self.target.spec);
         // An applied wipe would be a copy, because the cluster is new. The replica that admits it may have just ended.
         eventually("the operation to be admitted", async || {
             if self.operations.get_opt(name).await?.is_none() {

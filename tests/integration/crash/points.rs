@@ -1,6 +1,7 @@
 //! The points of the matrix: every write and every call of a recorded run, combined with every kind of interruption.
 
 use crate::crash::calls::{self, INSTALL, UPLOAD, changes_machine, plain};
+use crate::crash::cancelled::CANCELLED;
 use anyhow::{Context, Result, ensure};
 use ichor_crds::OperationKind;
 use ichor_crds::conditions::READY;
@@ -11,6 +12,9 @@ use std::fmt;
 
 /// On average, the sample contains one of this many points.
 const SAMPLE: u32 = 101;
+
+/// The field in which an operation asks for the pending change of a machine.
+const DELIVERY_REQUEST: &str = "deliveryRequest";
 
 /// What the controller does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,8 +34,10 @@ pub enum Scenario {
     SecondControlPlane,
     /// It corrects the configuration of a control plane that somebody has changed by hand.
     Drift,
-    /// It stages a patch on a control plane, and its reboot policy starts an operation.
+    /// Its reboot policy starts an operation, which has a pending patch staged on a control plane, and reboots it.
     Reboot,
+    /// It stages a patch for a reboot that a person then cancels. It withdraws the patch, and reboots both machines into it.
+    CancelledReboot,
     /// It tries a firewall rule on a control plane, and confirms it.
     Try,
     /// It carries out an operation of this kind: on a whole cluster, on a worker, or on a control plane. A worker rejects the first `Reboot`,
@@ -64,8 +70,8 @@ pub enum Site {
     Call {
         /// The node, such as `orphan-1`.
         node: String,
-        /// Number of the call to this node, from zero. If it changes the machine, only the calls of its method are counted, because its
-        /// position among the others may vary.
+        /// Number of the call to this node, from zero. If it changes the machine, only the calls of its method that are no dry
+        /// runs are counted, because its position among the others may vary.
         number: usize,
         /// Method of the call, as in [`describe`](crate::crash::work::describe).
         method: String,
@@ -121,6 +127,7 @@ impl Point {
             | Scenario::Reboot
             | Scenario::Operation(OperationKind::Remove) => (&[], &[KillAfter]),
             Scenario::Drift => (&[], &[StopBefore]),
+            Scenario::CancelledReboot => (&[], &[]),
             Scenario::Try => (&[KillAfter], &[KillAfter]),
             Scenario::Operation(OperationKind::Reboot) => (&[StopBefore], &[]),
             Scenario::Operation(_)
@@ -214,8 +221,8 @@ pub fn writes(interceptor: &Interceptor) -> Vec<String> {
     steps.map(describe).collect()
 }
 
-/// Describes a write by its request and the state that it stores: the phase of a reclaim or an operation, the progress of a Bootstrap, the reason
-/// of the condition `Ready`, or the stage of an operation and the last request that is recorded in it.
+/// Describes a write by its request and the state that it stores: the phase of a reclaim or an operation, the progress of a Bootstrap, the state
+/// of a staged change, the reason of the condition `Ready`, or the stage of an operation and the last request that is recorded in it.
 pub fn describe(write: &Seen) -> String {
     let object = write.json();
     let status = &object["status"];
@@ -224,11 +231,16 @@ pub fn describe(write: &Seen) -> String {
     let conditions = status["conditions"].as_array();
     let mut conditions = conditions.into_iter().flatten();
     let ready = conditions.find(|one| one["type"] == READY);
-    let mut machines = status["machines"].as_array().into_iter().flatten();
-    let recorded = machines.rfind(|machine| machine["recordedAt"].is_string());
+    let machines = || status["machines"].as_array().into_iter().flatten();
+    // The API server refuses the record of the cancelled reboot, so the number of these writes varies.
+    let recorded = machines()
+        .rfind(|machine| machine["recordedAt"].is_string() && !write.path.contains(CANCELLED));
+    let asks = machines().any(|machine| machine[DELIVERY_REQUEST].is_object());
     let tries = status["networkTry"].is_object().then_some("networkTry");
     let installs = status["installation"].is_object().then_some("installation");
-    let state = progress.next().or(tries).or(installs);
+    let staged = status["staged"]["state"].as_str();
+    let state = progress.next().or(tries).or(installs).or(staged);
+    let state = state.or(asks.then_some(DELIVERY_REQUEST));
     let state = state.or_else(|| ready?["reason"].as_str());
     let state = state.or_else(|| recorded?["recordedRequest"].as_str());
     let state = state.map(|state| format!(" ({state})"));
@@ -270,6 +282,11 @@ pub fn of(
         let found = found.map(|(step, _)| step);
         found.with_context(|| format!("{scenario:?}: no write {text} in {writes:#?}"))
     };
+    // The request, the record of the stage, and the response.
+    let delivery = || -> Result<Vec<usize>> {
+        let states = ["(deliveryRequest)", "(Recorded)", "(Saved)"];
+        states.into_iter().map(|state| first(state, 0)).collect()
+    };
     let records = match scenario {
         Scenario::Worker | Scenario::ControlPlane => vec![first("(Resetting)", 0)?],
         Scenario::Busy => vec![first("(AwaitingConfirmation)", first("(Resetting)", 0)?)?],
@@ -278,7 +295,15 @@ pub fn of(
         Scenario::SecondControlPlane => vec![first("(Installing)", 0)?],
         Scenario::Drift | Scenario::SilentMember => Vec::new(),
         Scenario::OlderUpgrade => vec![first("(installation)", 0)?],
-        Scenario::Reboot => vec![first("POST talosoperations", 0)?, first("(Reboot)", 0)?],
+        Scenario::Reboot => {
+            let others = vec![first("POST talosoperations", 0)?, first("(Reboot)", 0)?];
+            [delivery()?, others].concat()
+        }
+        Scenario::CancelledReboot => {
+            let withdrawal = first("(Withdrawing)", 0)?;
+            let others = vec![withdrawal, first("(Recorded)", withdrawal)?];
+            [delivery()?, others].concat()
+        }
         Scenario::Deadline => vec![first("(ShutDown)", 0)?],
         Scenario::Try => vec![first("(networkTry)", 0)?],
         Scenario::Operation(kind) => match kind {
@@ -318,12 +343,14 @@ pub fn of(
             | Scenario::OlderUpgrade
             | Scenario::SilentMember
             | Scenario::Deadline
+            | Scenario::CancelledReboot
     );
     let calls = calls.flat_map(|(node, methods)| {
         let numbered = methods.iter().enumerate();
         let numbered = numbered.filter(move |(_, method)| !is_operation || changes_machine(method));
         numbered.map(move |(position, method)| {
-            let same = |earlier: &&String| plain(earlier) == plain(method);
+            let same =
+                |earlier: &&String| plain(earlier) == plain(method) && changes_machine(earlier);
             Site::Call {
                 node: node.clone(),
                 number: if changes_machine(method) {

@@ -2,27 +2,30 @@
 //! try. If the reboot or the try is lost, a person repeats it, as the condition says.
 
 use crate::crash::new_machine::timings;
-use crate::crash::objects::{apply, configure, control_plane, merge, secret, wait_until_unlocked};
+use crate::crash::objects::{
+    apply, configure, control_plane, merge, operation, secret, wait_until_nothing_is_staged,
+    wait_until_unlocked,
+};
 use crate::crash::points::Scenario;
 use crate::crash::work::{End, Work, describe};
 use anyhow::{Context as _, Result, bail, ensure};
 use async_trait::async_trait;
 use ichor_core::operations::is_over;
 use ichor_crds::conditions::{READY, machine as reason};
-use ichor_crds::{RiskyChange, TalosCluster, TalosMachine, TalosOperation};
+use ichor_crds::{AUTOMATIC, RiskyChange, TalosCluster, TalosMachine, TalosOperation};
 use ichor_ground::controller::NAMESPACE;
 use ichor_ground::{ControlPlane, Kubectl, Replicas, ensure_eq, eventually};
 use ichor_simulator::pki::{Algorithm, Authority, Bundle};
 use ichor_simulator::{ClusterSpec, Fleet, FleetSpec, Mode, NodeHandle, NodeSpec, Role, Subnet};
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Node;
-use kube::Api;
 use kube::api::ListParams;
+use kube::{Api, ResourceExt as _};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
 /// Name of a setting that only the patch contains.
-const SETTING: &str = "crash_test";
+pub const SETTING: &str = "crash_test";
 
 /// A cluster with one control plane, which has joined it.
 pub struct Upkeep {
@@ -42,7 +45,7 @@ impl Upkeep {
     /// Starts the cluster, and waits until the controller has nothing to do for it.
     pub async fn prepare(replicas: &Replicas, scenario: Scenario, name: &str) -> Result<Self> {
         let plane = &replicas.plane;
-        let fleet = start(plane, name).await?;
+        let fleet = start(plane, name, &[("cp", Role::ControlPlane)]).await?;
         let client = plane.client().await?;
         let upkeep = Self {
             scenario,
@@ -72,16 +75,9 @@ impl Upkeep {
     async fn declare(&self, endpoint: &str) -> Result<()> {
         let name = &self.cluster;
         let drifts = self.scenario == Scenario::Drift;
-        let cluster = json!({
-            "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosCluster",
-            "metadata": {"name": name, "namespace": NAMESPACE},
-            "spec": {
-                "endpoint": endpoint, "talosVersion": "v1.14.0", "kubernetesVersion": "v1.37.2",
-                "secretsBundleRef": {"name": format!("{name}-bundle")},
-                "kubernetesAccess": "self", "bootstrap": true,
-                "driftPolicy": if drifts { "warnOnly" } else { "correct" }, "rebootPolicy": "rolling",
-            },
-        });
+        let mut cluster = cluster(name, endpoint);
+        cluster["spec"]["driftPolicy"] = json!(if drifts { "warnOnly" } else { "correct" });
+        cluster["spec"]["rebootPolicy"] = json!("rolling");
         let (machine, bundle) = (control_plane(name, &self.node), self.fleet.bundle(name)?);
         configure(&self.node, &bundle, &cluster, &machine, None)?;
         for object in [&secret(name, &bundle), &cluster, &machine] {
@@ -135,12 +131,26 @@ impl Upkeep {
         }
     }
 
-    /// Whether the operation of the reboot policy is completed, if there is one. There must not be two.
+    /// Whether all operations are completed. The reboot policy must not start two.
     async fn has_completed(&self) -> Result<bool> {
         let own = ListParams::default().fields(&format!("spec.clusterRef.name={}", self.cluster));
         let all = self.operations.list(&own).await?.items;
-        ensure!(all.len() <= 1, "{all:?}");
+        let automatic = all.iter().filter(|it| it.labels().contains_key(AUTOMATIC));
+        ensure!(automatic.count() <= 1, "{all:?}");
         Ok(all.iter().all(is_over))
+    }
+
+    /// A process does not know whether the last one has applied the change. Each has its own certificate.
+    fn check_applied_once(&self) -> Result<()> {
+        let applied = self.node.calls_of("ApplyConfiguration").into_iter();
+        let applied = applied.filter(|call| describe(call) == "ApplyConfiguration");
+        let applied: Vec<_> = applied.map(|call| call.certificate).collect();
+        let senders: BTreeSet<_> = applied.iter().collect();
+        ensure!(
+            senders.len() == applied.len(),
+            "a process has applied the change more than once: {applied:?}"
+        );
+        Ok(())
     }
 
     fn runs_what_is_declared(&self) -> bool {
@@ -154,14 +164,31 @@ impl Upkeep {
     }
 }
 
-/// Starts the control plane. Its Node is registered in the control plane of the test, where Ichor runs.
-async fn start(plane: &ControlPlane, name: &str) -> Result<Fleet> {
+/// Returns a TalosCluster whose machines Ichor configures.
+pub fn cluster(name: &str, endpoint: &str) -> Value {
+    json!({
+        "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosCluster",
+        "metadata": {"name": name, "namespace": NAMESPACE},
+        "spec": {
+            "endpoint": endpoint, "talosVersion": "v1.14.0", "kubernetesVersion": "v1.37.2",
+            "secretsBundleRef": {"name": format!("{name}-bundle")},
+            "kubernetesAccess": "self", "bootstrap": true,
+        },
+    })
+}
+
+/// Starts the machines `NAME-SHORT`. Their Nodes are registered in the control plane of the test, where Ichor runs.
+pub async fn start(plane: &ControlPlane, name: &str, machines: &[(&str, Role)]) -> Result<Fleet> {
     let kubernetes_ca = Authority {
         certificate: plane.ca.certificate.clone(),
         key: plane.ca.key.clone(),
     };
     let os_ca = Authority::new(Algorithm::Ed25519, Some("talos"))?;
-    let address = Subnet::claim()?.address(1).to_string();
+    let subnet = Subnet::claim()?;
+    let nodes = machines.iter().zip(1..).map(|((short, role), number)| {
+        let address = subnet.address(number).to_string();
+        NodeSpec::member(&format!("{name}-{short}"), &address, name, *role)
+    });
     Fleet::start(FleetSpec {
         clusters: vec![ClusterSpec {
             name: name.to_owned(),
@@ -169,12 +196,7 @@ async fn start(plane: &ControlPlane, name: &str) -> Result<Fleet> {
             kubeconfig: Some(plane.admin_kubeconfig().display().to_string()),
             ..ClusterSpec::default()
         }],
-        nodes: vec![NodeSpec::member(
-            &format!("{name}-cp"),
-            &address,
-            name,
-            Role::ControlPlane,
-        )?],
+        nodes: nodes.collect::<Result<_, _>>()?,
         timings: timings(),
         ..FleetSpec::default()
     })
@@ -182,9 +204,11 @@ async fn start(plane: &ControlPlane, name: &str) -> Result<Fleet> {
 }
 
 /// Returns a patch that needs a reboot or a try, or that takes effect at once.
-fn patch(scenario: Scenario, name: &str) -> Value {
+pub fn patch(scenario: Scenario, name: &str) -> Value {
     let patch = match scenario {
-        Scenario::Reboot => format!("machine: {{env: {{{SETTING}: \"1\"}}}}"),
+        Scenario::Reboot | Scenario::CancelledReboot => {
+            format!("machine: {{env: {{{SETTING}: \"1\"}}}}")
+        }
         Scenario::Try => format!(
             "{{apiVersion: v1alpha1, kind: NetworkRuleConfig, name: {SETTING}, portSelector: {{ports: [9100], protocol: tcp}}, \
              ingress: [{{subnet: 192.0.2.0/24}}]}}"
@@ -233,15 +257,12 @@ impl Work for Upkeep {
             // The confirmation may be repeated.
             return Ok(());
         }
-        // A process does not know whether the last one has applied the change. Each has its own certificate.
-        let applied = self.node.calls_of("ApplyConfiguration").into_iter();
-        let applied = applied.filter(|call| describe(call) == "ApplyConfiguration");
-        let applied: Vec<_> = applied.map(|call| call.certificate).collect();
-        let senders: BTreeSet<_> = applied.iter().collect();
-        ensure!(
-            senders.len() == applied.len(),
-            "a process has applied the change more than once: {applied:?}"
-        );
+        if self.scenario == Scenario::Reboot {
+            // Also a reboot that was lost must not leave its change on the disk. A withdrawal may be repeated.
+            wait_until_nothing_is_staged(self.fleet.nodes()).await?;
+        } else {
+            self.check_applied_once()?;
+        }
         let node = self.nodes.get(self.node.name()).await?;
         let is_cordoned = node.spec.and_then(|spec| spec.unschedulable);
         ensure!(is_cordoned != Some(true), "the Node is still cordoned");
@@ -249,7 +270,7 @@ impl Work for Upkeep {
     }
 
     async fn start_again(&self, _: &'static str) -> Result<()> {
-        // The next calls are those of another boot.
+        // The next calls are those of another attempt.
         self.node.forget_calls();
         if self.scenario == Scenario::Try {
             let machine = self.machines.get(&self.node.uuid().to_lowercase()).await?;
@@ -258,9 +279,8 @@ impl Work for Upkeep {
             let accept = json!({"spec": {"accept": again}});
             merge(&self.kubectl, "taloscluster", &self.cluster, &accept).await?;
         } else {
-            self.node.power_off();
-            self.node.power_on();
-            self.look_again().await?;
+            let spec = json!({"clusterRef": {"name": self.cluster}, "kind": "reboot", "node": {"name": self.node.name()}});
+            apply(&self.kubectl, &operation(&self.cluster, &spec)).await?;
         }
         eventually("the work to be done", async || {
             ensure_eq!(self.end().await?, End::Done);

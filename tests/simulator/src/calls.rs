@@ -150,6 +150,9 @@ pub struct Fault {
     /// Number of matching calls before the fault applies.
     #[serde(default)]
     pub after: u32,
+    /// Whether dry runs do not match.
+    #[serde(default)]
+    pub except_dry_runs: bool,
 }
 
 impl Fault {
@@ -161,6 +164,7 @@ impl Fault {
             action,
             times: None,
             after: 0,
+            except_dry_runs: false,
         }
     }
 
@@ -177,6 +181,7 @@ impl Fault {
             action,
             times: None,
             after: 0,
+            except_dry_runs: false,
         }
     }
 
@@ -188,6 +193,7 @@ impl Fault {
             action,
             times: None,
             after: 0,
+            except_dry_runs: false,
         }
     }
 
@@ -202,6 +208,13 @@ impl Fault {
     #[must_use]
     pub fn after(mut self, calls: u32) -> Self {
         self.after = calls;
+        self
+    }
+
+    /// Lets dry runs pass. They do not count as skipped calls either.
+    #[must_use]
+    pub fn except_dry_runs(mut self) -> Self {
+        self.except_dry_runs = true;
         self
     }
 
@@ -286,8 +299,16 @@ impl Ledger {
     }
 
     /// Returns the first fault that applies to a call, except for faults of the identity, of snapshots and of connections.
-    pub fn fault_for(&self, method: &str, resource: Option<&str>) -> Option<Action> {
-        self.take(|fault| !fault.action.is_elsewhere() && fault.applies_to(method, resource))
+    pub fn fault_for(
+        &self,
+        method: &str,
+        resource: Option<&str>,
+        is_dry_run: bool,
+    ) -> Option<Action> {
+        self.take(|fault| {
+            let is_excepted = is_dry_run && fault.except_dry_runs;
+            !fault.action.is_elsewhere() && !is_excepted && fault.applies_to(method, resource)
+        })
     }
 
     /// Returns the fault that changes the identity, if any.
@@ -359,10 +380,10 @@ mod tests {
         let ledger = Ledger::default();
         ledger.add_fault(Fault::on("Reset", Action::Hang).times(2));
         ledger.add_fault(Fault::wrong_identity("u"));
-        assert_eq!(ledger.fault_for("Version", None), None);
-        assert_eq!(ledger.fault_for("Reset", None), Some(Action::Hang));
-        assert_eq!(ledger.fault_for("Reset", None), Some(Action::Hang));
-        assert_eq!(ledger.fault_for("Reset", None), None);
+        assert_eq!(ledger.fault_for("Version", None, false), None);
+        assert_eq!(ledger.fault_for("Reset", None, false), Some(Action::Hang));
+        assert_eq!(ledger.fault_for("Reset", None, false), Some(Action::Hang));
+        assert_eq!(ledger.fault_for("Reset", None, false), None);
         assert!(
             ledger
                 .identity("SystemInformations.hardware.talos.dev")
@@ -371,12 +392,21 @@ mod tests {
     }
 
     #[test]
+    fn a_fault_can_leave_out_dry_runs() {
+        let ledger = Ledger::default();
+        ledger.add_fault(Fault::always(Action::Hang).except_dry_runs().after(1));
+        let actions = [true, false, true, false]
+            .map(|is_dry_run| ledger.fault_for("ApplyConfiguration", None, is_dry_run));
+        assert_eq!(actions, [None, None, None, Some(Action::Hang)]);
+    }
+
+    #[test]
     fn a_fault_can_skip_the_first_calls() {
         let ledger = Ledger::default();
         ledger.add_fault(Fault::always(Action::Hold).after(2).times(1));
-        assert_eq!(ledger.fault_for("Version", None), None);
-        assert_eq!(ledger.fault_for("Get", None), None);
-        assert_eq!(ledger.fault_for("Reset", None), Some(Action::Hold));
-        assert_eq!(ledger.fault_for("Reset", None), None);
+        assert_eq!(ledger.fault_for("Version", None, false), None);
+        assert_eq!(ledger.fault_for("Get", None, false), None);
+        assert_eq!(ledger.fault_for("Reset", None, false), Some(Action::Hold));
+        assert_eq!(ledger.fault_for("Reset", None, false), None);
     }
 }

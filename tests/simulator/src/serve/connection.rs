@@ -116,14 +116,16 @@ impl Connection {
             },
             path,
         };
-        let index = self.node.ledger.arrived(self.record(&request));
+        let call = self.record(&request);
+        let is_dry_run = call.is_dry_run();
+        let index = self.node.ledger.arrived(call);
         let ledger_node = Arc::clone(&self.node);
         let ended = move |code| ledger_node.ledger.ended(index, code);
 
         let action = self
             .node
             .ledger
-            .fault_for(request.method(), request.resource());
+            .fault_for(request.method(), request.resource(), is_dry_run);
         if let Some(Action::Flood {
             bytes,
             items,
