@@ -1,6 +1,5 @@
 //! Ceph in a recorded cluster. One OSD was down before the rollout, so the rollout's baseline has that warning with its count.
 
-use super::finish::changes;
 use super::site::Site;
 use super::stored::Cluster;
 use crate::operations::storage::Storage;
@@ -46,9 +45,7 @@ impl Cluster {
             Ok(Some(()))
         })
         .await?;
-        for node in self.site.fleet.nodes() {
-            ensure!(changes(node).is_empty(), "{} has not waited", node.name());
-        }
+        self.check_only_withdrawals()?;
         report(&self.site, DOWN_BEFORE).await
     }
 }

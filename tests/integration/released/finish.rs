@@ -11,8 +11,7 @@ use anyhow::{Context as _, Result, ensure};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use ichor_crds::ClusterCa;
-use ichor_crds::conditions::machine::REBOOT_REQUIRED;
-use ichor_crds::conditions::{COMPLETE, READY, UNSAFE_TO_REBOOT};
+use ichor_crds::conditions::COMPLETE;
 use ichor_ground::{ensure_eq, eventually, promptly};
 use ichor_simulator::{NodeHandle, Stage};
 use kube::api::{Patch, PatchParams};
@@ -49,6 +48,7 @@ impl Cluster {
                 watched.push((visits(&node), node, machine));
             }
         }
+        self.check_withdrawals().await?;
         self.label("first").await?;
         self.check_lasting_conditions().await?;
         if let Some(awaited) = self.header.awaits {
@@ -56,7 +56,7 @@ impl Cluster {
             self.end_hold(awaited).await?;
         }
         let restores = self.offline.is_some() || self.has_running("etcdRestore");
-        let mut is_staged = false;
+        let mut has_booted = false;
         for (before, node, machine) in watched {
             // A visit begins when the last one has ended. A request has its own visits, besides those of the TalosMachine.
             let enough = before + if machine.is_sent { 3 } else { 1 };
@@ -71,19 +71,21 @@ impl Cluster {
                 None if machine.trouble == Some(Trouble::FailedInstaller) => {
                     ensure_eq!(changes(&node), Vec::<String>::new());
                     power_cycle(&node).await?;
-                    is_staged = true;
+                    has_booted = true;
                 }
-                None if machine.staged.is_none() || !machine.later.is_empty() => {}
-                // Ichor has requested the reboot, or waits for a person to do it.
-                _ => {
+                None => {}
+                // The release has requested the reboot.
+                Some(_) => {
+                    self.check_stage_is_kept(&node, machine)?;
                     power_cycle(&node).await?;
-                    is_staged = true;
+                    has_booted = true;
                 }
             }
         }
-        if is_staged {
+        if has_booted {
             self.label("second").await?;
         }
+        self.reboot_into_pending_changes().await?;
         if !self.header.longhorn.is_empty() {
             let holder = self.site.node("worker")?;
             promptly("visits during the evacuation", || visits(&holder) >= 4).await?;
@@ -127,12 +129,7 @@ impl Cluster {
     /// Checks that the current controller reads the machines, and holds what the release has held.
     async fn check_hold(&self, awaited: Awaited) -> Result<()> {
         self.wait_for_visits("held").await?;
-        for node in self.site.fleet.nodes() {
-            ensure_eq!(
-                (node.name(), changes(node)),
-                (node.name(), Vec::<String>::new())
-            );
-        }
+        self.check_only_withdrawals()?;
         let record = match awaited {
             Awaited::Trial => "/status/trial",
             Awaited::Acceptance => "/status/unprovenChange/undone",
@@ -154,6 +151,18 @@ impl Cluster {
         Ok(())
     }
 
+    /// Checks that no machine has got a call that changes it, except for the withdrawal of its stage.
+    pub(super) fn check_only_withdrawals(&self) -> Result<()> {
+        for (short, machine) in &self.header.machines {
+            let node = self.site.node(short)?;
+            ensure_eq!(
+                (node.name(), changes(&node)),
+                (node.name(), machine.withdrawal())
+            );
+        }
+        Ok(())
+    }
+
     /// Lets the machine on trial become healthy, or gives the consent of a person.
     async fn end_hold(&self, awaited: Awaited) -> Result<()> {
         let [noun, verb] = match awaited {
@@ -163,10 +172,7 @@ impl Cluster {
                 }
                 return Ok(());
             }
-            Awaited::Correction => {
-                self.correct_patch().await?;
-                return self.boot_correction().await;
-            }
+            Awaited::Correction => return self.correct_patch().await,
             Awaited::Unpause => return self.unpause().await,
             Awaited::Acceptance | Awaited::Pruning | Awaited::Risk => ["cluster", "accept"],
             Awaited::Confirmation => ["operation", "confirm"],
@@ -208,30 +214,6 @@ impl Cluster {
             Ok(Some(()))
         })
         .await
-    }
-
-    /// Reboots each machine that had staged the typo, as soon as Ichor says that this is safe.
-    async fn boot_correction(&self) -> Result<()> {
-        for (short, machine) in &self.header.machines {
-            if machine.staged.is_none() {
-                continue;
-            }
-            let node = self.site.node(short)?;
-            let stored = self.machine_of(&node)?;
-            eventually("the correction to be staged", async || {
-                let current = self.current(stored).await?;
-                let ready = condition(&current, READY).context("no condition Ready")?;
-                let is_safe = condition(&current, UNSAFE_TO_REBOOT).is_none();
-                ensure!(is_safe && ready["reason"] == REBOOT_REQUIRED, "{current}");
-                Ok(Some(()))
-            })
-            .await?;
-            let next_boot = node.persistent_config().unwrap_or_default();
-            ensure!(next_boot.contains("maxPods"), "{short} would boot the typo");
-            power_cycle(&node).await?;
-            self.label("corrected").await?;
-        }
-        Ok(())
     }
 
     async fn check_ends(&self) -> Result<()> {
@@ -422,7 +404,9 @@ impl Cluster {
         for (short, machine) in &self.header.machines {
             let node = self.site.node(short)?;
             let unsent = machine.call.iter().filter(|_| !machine.is_sent);
-            let missing: Vec<_> = unsent.chain(&machine.later).cloned().collect();
+            let missing = self
+                .calls_of_pending_change(&node, machine)
+                .unwrap_or_else(|| unsent.chain(&machine.later).cloned().collect());
             ensure_eq!((node.name(), changes(&node)), (node.name(), missing));
         }
         Ok(())

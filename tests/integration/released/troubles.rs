@@ -5,7 +5,6 @@ use super::stored::Cluster;
 use anyhow::{Context as _, Result, ensure};
 use ichor_crds::conditions::{
     CHANGE_FAILED, CONTROLLER_WARNING, DISK_PRESSURE, INSTALLER_FAILED, POWERED_OFF,
-    UNSAFE_TO_REBOOT,
 };
 use ichor_ground::{ensure_eq, eventually};
 use ichor_simulator::NodeHandle;
@@ -13,12 +12,11 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 /// The conditions that must outlast an upgrade of Ichor for as long as their cause does.
-const LASTING: [&str; 5] = [
+const LASTING: [&str; 4] = [
     CONTROLLER_WARNING,
     DISK_PRESSURE,
     INSTALLER_FAILED,
     POWERED_OFF,
-    UNSAFE_TO_REBOOT,
 ];
 
 /// A state of a machine that its configuration does not show.
