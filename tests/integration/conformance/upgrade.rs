@@ -73,10 +73,9 @@ async fn upgrade_and_remove(version: &str, release: &str) -> Result<()> {
         return Ok(());
     };
 
-    // Kubernetes begins to delete the objects some seconds later. As if patches went first, the control plane would get a change at once, and
-    // the worker one for its next boot.
+    // Kubernetes begins to delete the objects some seconds later. As if patches went first, both machines would get a change at once.
     let change =
-        json!({"spec": {"target": {"role": "worker"}, "patch": "machine: {env: {LEFT: 'yes'}}"}})
+        json!({"spec": {"target": {"role": "worker"}, "patch": "machine: {sysctls: {vm.left: '1'}}"}})
             .to_string();
     let kubectl = &cluster.kubectl;
     kubectl.run(&["get", "ichor", "-A"]).await?;

@@ -267,11 +267,23 @@ async fn a_wait_for_a_window_is_healthy_and_one_for_a_person_is_not() -> Result<
     git.commit().await?;
     git.machines_say("OutsideMaintenanceWindow").await?;
     git.is_healthy().await?;
+    // An outage fails only a change that was sent.
+    let worker = git.cluster.fleet.node("truth-worker")?;
+    let stored = git
+        .stored("TalosMachine", &worker.uuid().to_lowercase())
+        .await?;
+    let change = &stored["status"]["reboot"]["change"];
+    git.file("truth")?["spec"]["accept"] = json!([{"setting": "stage", "value": change}]);
+    git.commit().await?;
+    eventually("the stage", async || {
+        Ok((worker.persistent_config() != worker.config()).then_some(()))
+    })
+    .await?;
     git.file("truth")?["spec"]["talosVersion"] = json!("v1.15.0");
     git.is_refused(&["revert this edit until the upgrade to v1.14 is done"])
         .await?;
 
-    git.cluster.fleet.node("truth-worker")?.power_off();
+    worker.power_off();
     git.machines_say("ChangeFailed").await?;
     git.has_failed("TalosMachine").await?;
     remove(&mut git.file("truth")?["spec"], "maintenanceWindows");

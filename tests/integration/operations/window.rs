@@ -44,7 +44,7 @@ async fn healthy_machines_wait_for_their_window_and_the_work_runs_as_listed() ->
     let worker = home.cluster.fleet.node("worker-1")?;
     let never = json!([{"schedule": "0 0 29 2 *", "duration": "1m"}]);
     home.set(json!({"rebootPolicy": "rolling", "upgradePolicy": "automatic", "maintenanceWindows": never})).await?;
-    home.patch("staged", "machine: {env: {STAGED: '1'}}")
+    home.patch("pending", "machine: {env: {PENDING: '1'}}")
         .await?;
 
     let scheduled = "healthy, reboot scheduled";
