@@ -158,19 +158,28 @@ async fn a_paused_and_a_cancelled_reboot_leave_no_change_on_the_disk() -> Result
     cluster.settled().await?;
     cluster.patch("machine: {env: {HALTED: a}}").await?;
     cluster.all_report(REBOOT_REQUIRED).await?;
-    // The operation reads the machine between the stage and the reboot, so held calls stop it there.
-    let hold_after_stage = async || {
-        promptly("the stage", || sent(&worker).last() == Some(&Mode::Staged)).await?;
-        worker.fault(Fault::always(Action::Hold));
+    let held_stage = Fault::on("ApplyConfiguration", Action::Hold).except_dry_runs();
+    // The operation reads the machine between the stage and the reboot, so a held read stops it there.
+    let stop_after_stage = async || {
+        eventually("the stage", async || {
+            Ok((sent(&worker).last() == Some(&Mode::Staged)).then_some(()))
+        })
+        .await?;
+        worker.clear_faults();
+        worker.fault(Fault::on("Version", Action::Hold));
         cluster.is_saved(&worker, "HALTED").await
     };
 
-    let (reboot, ()) = tokio::try_join!(cluster.request_reboot(&worker), hold_after_stage())?;
+    worker.fault(held_stage.clone());
+    let reboot = cluster.request_reboot(&worker).await?;
+    stop_after_stage().await?;
     reboot.set_paused(true).await?;
     worker.clear_faults();
     cluster.is_withdrawn(&worker).await?;
 
-    tokio::try_join!(reboot.set_paused(false), hold_after_stage())?;
+    worker.fault(held_stage);
+    reboot.set_paused(false).await?;
+    stop_after_stage().await?;
     reboot.cancel().await?;
     worker.clear_faults();
     cluster.is_withdrawn(&worker).await?;
@@ -279,9 +288,12 @@ async fn the_only_machine_gets_its_change_with_one_reboot_that_stops_ichor() -> 
     let kubectl = plane.kubectl();
     create(&kubectl, objects(&cluster)?, cluster.fleet.nodes()).await?;
     cluster.gets_reason(&node, CONVERGED).await?;
-    let inside = json!({"kubernetesAccess": "self"});
+    // The drain of the last Node needs an endpoint that responds.
+    let accept = json!([{"setting": "endpoint", "value": plane.url()}]);
+    let inside = json!({"kubernetesAccess": "self", "endpoint": plane.url(), "accept": accept});
     set_spec(&kubectl, "taloscluster", NAME, &inside).await?;
-    cluster.observed().await?;
+    cluster.is_saved(&node, plane.url()).await?;
+    cluster.gets_reason(&node, CONVERGED).await?;
     let patch = json!({"patch": PATCH.replace("KEPT_SETTING", "INSIDE")});
     set_spec(&kubectl, "talosconfigpatch", NAME, &patch).await?;
     cluster.gets_reason(&node, REBOOT_REQUIRED).await?;
