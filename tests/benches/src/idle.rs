@@ -36,7 +36,8 @@ pub async fn measure(world: &World, time: Duration) -> Result<Idle> {
     })
 }
 
-fn is_write(what: &str) -> bool {
+/// Whether a key of [`Requests`] names a request that stores something.
+pub fn is_write(what: &str) -> bool {
     let verb = what.split(' ').next().unwrap_or_default();
     !["get", "list", "watch"].contains(&verb) && !what.ends_with(DRY_RUN)
 }

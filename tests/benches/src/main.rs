@@ -28,6 +28,7 @@ mod operations;
 mod page;
 mod process;
 mod readiness;
+mod reboots;
 mod report;
 mod review;
 mod rollout;
@@ -57,8 +58,10 @@ enum Part {
     Backup(backup::Args),
     /// Preview a commit for clusters of several sizes beside `config validate`, and print the times.
     Diff(diff::Args),
-    /// Reboot clusters of several sizes, and print the time and the memory.
+    /// Reboot clusters of several sizes, and print the time, the memory and the writes.
     Rollout(rollout::Args),
+    /// Reboot five machines into a patch beside an earlier release, and print the times.
+    Reboots(reboots::Args),
     /// Plan a wipe in a cluster with many volumes, and print the time and the memory.
     Volumes(volumes::Args),
     /// Open the web page with many machines, and print the time and the memory.
@@ -92,6 +95,7 @@ fn main() -> anyhow::Result<()> {
         Part::Diff(args) => diff::run(&args),
         Part::Compare => configurations::compare(),
         Part::Rollout(args) => tokio::runtime::Runtime::new()?.block_on(rollout::run(args)),
+        Part::Reboots(args) => tokio::runtime::Runtime::new()?.block_on(reboots::run(args)),
         Part::Volumes(args) => tokio::runtime::Runtime::new()?.block_on(volumes::run(args)),
         Part::Page(args) => tokio::runtime::Runtime::new()?.block_on(page::run(args)),
         Part::Backup(args) => tokio::runtime::Runtime::new()?.block_on(backup::run(args)),

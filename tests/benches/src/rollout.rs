@@ -1,13 +1,18 @@
-//! Measures the time and the memory that Ichor needs for a rolling reboot and for upgrades, in addition to the time of the machines.
+//! Measures the time, the memory and the writes that Ichor needs for rolling reboots and for upgrades.
 
+use crate::audit::NewEvents;
+use crate::figures::number;
 use crate::fleet::{self, CLUSTER};
+use crate::idle::is_write;
 use crate::scale::{memory_of, restart};
-use crate::upkeep::converged;
+use crate::upkeep::{all_report, converged};
 use anyhow::{Result, ensure};
 use ichor_core::operations::Procedure;
+use ichor_crds::conditions::machine::REBOOT_REQUIRED;
 use ichor_crds::{OperationPhase, TalosCluster, TalosMachine, TalosOperation};
 use ichor_ground::World;
 use ichor_ground::controller::NAMESPACE;
+use ichor_ground::wait::within;
 use ichor_simulator::{NodeHandle, Stage};
 use kube::Api;
 use kube::api::{ListParams, PostParams};
@@ -20,6 +25,10 @@ use std::time::{Duration, Instant};
 const POLL: Duration = Duration::from_millis(10);
 /// Maximum duration of a rollout.
 const TIMEOUT: Duration = Duration::from_mins(30);
+/// Name of the operation that reboots the machines into a patch.
+const PATCH: &str = "patch";
+/// A variable that only the patch sets. Talos needs a reboot for it.
+const VARIABLE: &str = "BENCHMARK";
 
 /// Arguments of the measurement.
 #[derive(clap::Args)]
@@ -33,6 +42,9 @@ pub struct Args {
     /// Number of workers in a batch.
     #[arg(long, default_value_t = 10)]
     batch: u8,
+    /// Measure only this operation.
+    #[arg(long, value_parser = ["reboot", "talos", "kubernetes", PATCH])]
+    only: Option<String>,
 }
 
 /// Reboots and upgrades a cluster of each size with a new control plane, and prints a table.
@@ -40,18 +52,18 @@ pub async fn run(args: Args) -> Result<()> {
     let mut out = std::io::stdout();
     writeln!(
         out,
-        "| machines | operation | batches | time | of the machines | added per batch | peak memory |\n|---|---|---|---|---|---|---|"
+        "| machines | operation | batches | time | of the machines | added per batch | peak memory | writes per machine | writes | final status |\n|---|---|---|---|---|---|---|---|---|---|"
     )?;
-    for count in args.machines {
+    for &count in &args.machines {
         let mut world = World::start_unaudited(&args.ichor).await?;
-        let row = measure(&mut world, count, args.batch).await;
+        let row = measure(&mut world, count, &args).await;
         world.stop().await?;
         writeln!(out, "{}", row?)?;
     }
     Ok(())
 }
 
-async fn measure(world: &mut World, count: u16, batch: u8) -> Result<String> {
+async fn measure(world: &mut World, count: u16, args: &Args) -> Result<String> {
     // By default, a machine that reboots is checked every five seconds, and the result would be this interval.
     world.options = world
         .options
@@ -61,6 +73,7 @@ async fn measure(world: &mut World, count: u16, batch: u8) -> Result<String> {
     let (fleet, objects) = fleet::start(&world.plane, count).await?;
     objects.create(&world.plane).await?;
     converged(&world.controller, count).await?;
+    let batch = args.batch;
     let mut rows = Vec::new();
     for (name, spec) in [
         (
@@ -75,20 +88,59 @@ async fn measure(world: &mut World, count: u16, batch: u8) -> Result<String> {
             "kubernetes",
             json!({"kind": "kubernetesUpgrade", "kubernetesUpgrade": {"version": "v1.37.9", "maxUnavailable": batch}}),
         ),
+        (
+            PATCH,
+            json!({"kind": "reboot", "rollingReboot": {"maxUnavailable": batch, "onlyRequired": true}}),
+        ),
     ] {
-        rows.push(roll(world, fleet.nodes(), name, spec).await?);
+        if args.only.as_ref().is_none_or(|only| only == name) {
+            rows.push(roll(world, fleet.nodes(), name, spec).await?);
+        }
     }
     Ok(rows.join("\n"))
 }
 
-/// Carries out one operation, and returns its row. The peak of the memory includes the operations before it.
-async fn roll(world: &World, nodes: &[NodeHandle], name: &str, mut spec: Value) -> Result<String> {
+/// Returns a TalosOperation for the cluster.
+pub fn operation(name: &str, mut spec: Value) -> Value {
     spec["clusterRef"] = json!({"name": CLUSTER});
-    let operation = json!({
+    json!({
         "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosOperation",
         "metadata": {"name": name, "namespace": NAMESPACE}, "spec": spec,
+    })
+}
+
+/// Creates or edits a patch for all machines, which needs a reboot for each new `value`.
+pub async fn require_reboots(world: &World, value: &str) -> Result<()> {
+    let patch = json!({
+        "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosConfigPatch",
+        "metadata": {"name": CLUSTER, "namespace": NAMESPACE},
+        "spec": {"clusterRef": {"name": CLUSTER}, "patch": format!("machine: {{env: {{{VARIABLE}: {value}}}}}")},
     });
-    let operation: TalosOperation = serde_json::from_value(operation)?;
+    let kubectl = world.plane.kubectl();
+    kubectl.apply(&patch.to_string()).await.map(drop)
+}
+
+/// Whether a machine runs the patch of [`require_reboots`] with this value.
+pub fn runs_patch(node: &NodeHandle, value: &str) -> bool {
+    node.config()
+        .is_some_and(|config| config.contains(&format!("{VARIABLE}: {value}")))
+}
+
+/// Carries out one operation, and returns its row. The peak of the memory includes the operations before it. The writes include those for
+/// the patch, and those after the operation until all machines are up to date.
+async fn roll(world: &World, nodes: &[NodeHandle], name: &str, spec: Value) -> Result<String> {
+    let count = u16::try_from(nodes.len())?;
+    let events = NewEvents::of(world.plane.audit_log())?;
+    if name == PATCH {
+        require_reboots(world, PATCH).await?;
+        within(TIMEOUT, "all machines to require a reboot", async || {
+            Ok(all_report(&world.controller, count, REBOOT_REQUIRED)
+                .await?
+                .then_some(()))
+        })
+        .await?;
+    }
+    let operation: TalosOperation = serde_json::from_value(operation(name, spec))?;
     let client = world.plane.client().await?;
     let cluster = Api::<TalosCluster>::namespaced(client.clone(), NAMESPACE)
         .get(CLUSTER)
@@ -98,7 +150,7 @@ async fn roll(world: &World, nodes: &[NodeHandle], name: &str, mut spec: Value) 
         .await?;
     let plan = Procedure::of(&operation.spec, &cluster, &machines.items, None)
         .map_err(anyhow::Error::msg)?;
-    let (count, batches) = (nodes.len(), u16::try_from(plan.batches.len())?);
+    let batches = u16::try_from(plan.batches.len())?;
     let api: Api<TalosOperation> = Api::namespaced(client, NAMESPACE);
     let begin = Instant::now();
     api.create(&PostParams::default(), &operation).await?;
@@ -108,10 +160,10 @@ async fn roll(world: &World, nodes: &[NodeHandle], name: &str, mut spec: Value) 
     } else {
         time_away(nodes, begin).await?
     };
-    loop {
+    let status = loop {
         let status = api.get(name).await?.status.unwrap_or_default();
         if status.phase == OperationPhase::Completed {
-            break;
+            break status;
         }
         ensure!(
             status.failure_reason.is_none() && begin.elapsed() < TIMEOUT,
@@ -119,13 +171,32 @@ async fn roll(world: &World, nodes: &[NodeHandle], name: &str, mut spec: Value) 
             status.conditions
         );
         tokio::time::sleep(POLL * 50).await;
-    }
+    };
     let (total, away) = (begin.elapsed().as_secs_f64(), away.as_secs_f64());
     let added = (total - away) / f64::from(batches);
     let peak = memory_of(&world.controller)?.peak;
+    converged(&world.controller, count).await?;
+    ensure!(
+        name != PATCH || nodes.iter().all(|node| runs_patch(node, PATCH)),
+        "a machine has rebooted without the patch"
+    );
+    let writes = write_columns(events, count)?;
+    let size = number(serde_json::to_vec(&status)?.len()) / 1000.0;
     Ok(format!(
-        "| {count} | {name} | {batches} | {total:.0} s | {away:.0} s | {added:.2} s | {peak:.0} MiB |"
+        "| {count} | {name} | {batches} | {total:.0} s | {away:.0} s | {added:.2} s | {peak:.0} MiB | {writes} | {size:.0} kB |"
     ))
+}
+
+/// Returns the writes per machine, and the writes by resource. Leases are left out, because their renewals depend only on the time.
+fn write_columns(events: NewEvents, machines: u16) -> Result<String> {
+    let mut writes = events.count()?;
+    writes.retain(|what, _| is_write(what) && !what.ends_with(" leases"));
+    let per_machine = number(writes.values().sum()) / f64::from(machines);
+    let by_resource: Vec<String> = writes
+        .iter()
+        .map(|(what, times)| format!("{times} × {what}"))
+        .collect();
+    Ok(format!("{per_machine:.1} | {}", by_resource.join(", ")))
 }
 
 /// Waits until every machine has rebooted. Returns the time in which at least one was not running.

@@ -73,12 +73,19 @@ pub async fn measure(world: &mut World, nodes: u16) -> Result<Upkeep> {
 
 /// Waits until the controller reports that all machines run what the objects say. A list of all objects would slow down the API server.
 pub async fn converged(controller: &Controller, nodes: u16) -> Result<()> {
-    let all = format!("ichor_machines{{reason=\"{CONVERGED}\"}} {nodes}");
     within(TIMEOUT, "all machines to be up to date", async || {
-        let (_, metrics) = controller.get("/metrics").await?;
-        Ok(metrics.lines().any(|line| line == all).then_some(()))
+        Ok(all_report(controller, nodes, CONVERGED)
+            .await?
+            .then_some(()))
     })
     .await
+}
+
+/// Whether all machines have this reason, according to the metrics of the controller.
+pub async fn all_report(controller: &Controller, nodes: u16, reason: &str) -> Result<bool> {
+    let all = format!("ichor_machines{{reason=\"{reason}\"}} {nodes}");
+    let (_, metrics) = controller.get("/metrics").await?;
+    Ok(metrics.lines().any(|line| line == all))
 }
 
 /// Creates a patch for all machines. Returns the time until the last one has it.
