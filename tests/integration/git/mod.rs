@@ -284,7 +284,7 @@ async fn a_wait_for_a_window_is_healthy_and_one_for_a_person_is_not() -> Result<
         .await?;
 
     worker.power_off();
-    git.machines_say("ChangeFailed").await?;
+    git.machines_say("in patch truth-reboot has failed").await?;
     git.has_failed("TalosMachine").await?;
     remove(&mut git.file("truth")?["spec"], "maintenanceWindows");
     git.commit().await?;

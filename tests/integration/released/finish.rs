@@ -138,10 +138,10 @@ impl Cluster {
             Awaited::Correction => "/status/unprovenChange",
             Awaited::Unpause => "/spec/paused",
         };
-        let stored = self
-            .objects
-            .iter()
-            .find(|object| object.pointer(record).is_some());
+        // The records of a staged change go with its withdrawal.
+        let stored = self.objects.iter().find(|object| {
+            object.pointer(record).is_some() && object["status"]["reboot"].is_null()
+        });
         let stored = stored.with_context(|| format!("the recording lacks {record}"))?;
         let current = self.current(stored).await?;
         ensure!(
