@@ -38,14 +38,16 @@ fn change() -> impl Strategy<Value = Unproven> {
         content,
         maybe(time()),
         maybe(WORD),
+        maybe(time()),
         maybe(WORD),
         any::<bool>(),
     )
         .prop_map(
-            |(content, recorded_at, staged_on, replaces, is_undone)| Unproven {
+            |(content, recorded_at, staged_on, booted_at, replaces, is_undone)| Unproven {
                 content,
                 recorded_at,
                 staged_on,
+                booted_at,
                 replaces,
                 is_undone,
             },

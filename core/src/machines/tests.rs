@@ -28,7 +28,6 @@ mod simulation;
 mod staged;
 mod subnets;
 mod tags;
-mod testing;
 pub(super) mod transitions;
 mod tries;
 mod undone;

@@ -406,7 +406,7 @@ fn an_accepted_failure_becomes_a_warning() {
     let mut worker = Worker::broken();
     let mut held = member(joined("controlplane"), "", TYPO);
     held.others.unsettled = vec![stored(worker.machine.clone())];
-    let blocker = change::gate::update_hold(&held, false, &SETTINGS);
+    let blocker = change::gate::update_hold(&held, None, false, &SETTINGS);
     worker.accept = vec![blocker.expect("a hold").awaits[0].acceptance()];
     assert_eq!(
         worker.after(5, TYPO, failing()),

@@ -1,14 +1,13 @@
 //! Tests the cases of the gate that the simulation does not have [one-gate].
 
-use super::undone::{changed, sent, undone};
+use super::undone::{changed, sent};
 use super::upkeep::{ENV, SYSCTL, joined, member, objects, outcome, spec, update};
 use super::*;
 use crate::config::configuration::hash;
 use crate::config::sections::fingerprint;
 use crate::last_change::Content;
 use crate::last_change::{ChangeState, Failure, Release};
-use crate::machines::change::gate::boot_blocker;
-use crate::machines::testing::OpenTest;
+use crate::machines::change::claims::claims;
 use crate::talos::health::Node;
 use ichor_machineconfig::Config;
 
@@ -48,12 +47,7 @@ pub(super) fn lost(patch: &str) -> TalosMachine {
 pub(super) fn is_held(failed: &TalosMachine, runs: &str, wanted: &str) -> bool {
     let mut facts = member(joined("worker"), runs, wanted);
     facts.others.unsettled = vec![stored(failed.clone())];
-    facts.others.tests = Vec::from_iter(OpenTest::of(
-        failed,
-        None,
-        facts.now,
-        SETTINGS.test_limits(),
-    ));
+    facts.others.claims = claims([failed], &cluster(), facts.now, SETTINGS.claim_limits());
     outcome(&facts).1 == reason::CLUSTER_TRANSITIONING
 }
 
@@ -219,23 +213,6 @@ fn a_wipe_does_not_end_a_hold() {
     spec(&mut wiped).accept =
         vec![machine.status.expect("a status").awaiting_acceptance[0].acceptance()];
     assert!(matches!(plan(&wiped), Plan::Configure(_)), "with consent");
-}
-
-#[test]
-fn a_reboot_stays_unsafe_after_a_revert_until_the_staged_configuration_is_replaced() {
-    let mut facts = member(changed(ENV), "", ENV);
-    assert!(boot_blocker(&facts.machine, []).is_none());
-    assert!(boot_blocker(&facts.machine, [&undone(ENV)]).is_some());
-    facts.others.unsettled = vec![stored(undone(ENV))];
-    let mut reverted = member(judged(facts), "", "");
-    spec(&mut reverted).paused = Some(true);
-    for _ in 0..2 {
-        reverted.machine = judged(reverted.clone());
-        assert!(boot_blocker(&reverted.machine, []).is_some());
-    }
-    spec(&mut reverted).paused = None;
-    reverted.machine.status = Some(sent(&reverted).report.status);
-    assert!(boot_blocker(&reverted.machine, []).is_none());
 }
 
 #[test]

@@ -5,6 +5,7 @@ use crate::cluster::nodes::Capacity;
 use crate::cluster::volumes::Impact;
 use crate::cluster::volumes::guards::{Guard, Guarded};
 use crate::config::image::Schematic;
+use crate::machines::change::proofs::Proofs;
 use crate::operations::steps::Task;
 use crate::operations::tests::{SETTINGS, at, machine, snapshot};
 use crate::operations::{OperationFacts, Procedure, Turn, may_act_on, needs_lock, next, waits_for};
@@ -70,7 +71,8 @@ impl Case {
         facts.operation.spec = spec(request);
         facts.machines = vec![worker("a"), worker("b")];
         let readings = Readings {
-            tests: Vec::new(),
+            claims: Vec::new(),
+            proofs: Proofs::default(),
             capacity: Ok(Capacity {
                 healthy: names("a b"),
                 ..Capacity::default()
@@ -563,11 +565,13 @@ fn a_machine_whose_steps_have_begun_is_checked_again_only_for_another_image_or_a
         (upgrade(), "pulling the image", Some(&same), false),
         (upgrade(), "installing", Some(&same), false),
     ] {
-        let mut task = Case::new(request).tasks().remove(0);
-        assert!(needs_preflight(&task));
+        let mut case = Case::new(request);
+        let mut task = case.tasks().remove(0);
+        let operation = &case.facts.operation;
+        assert!(needs_preflight(operation, &task));
         task.entry = crate::operations::tests::begun(step);
         task.entry.image = image.map(str::to_owned);
-        assert_eq!(needs_preflight(&task), want, "{step} {image:?}");
+        assert_eq!(needs_preflight(operation, &task), want, "{step} {image:?}");
     }
 }
 
