@@ -69,6 +69,17 @@ pub(super) fn awaited_reboot_hold(
     {
         return hold;
     }
+    if facts.requests.restore_awaits_endpoint {
+        let cause = update
+            .reboot_cause
+            .as_deref()
+            .unwrap_or("the new configuration requires a reboot");
+        let text = format!(
+            "{cause}, but no reboot starts before the restore ends. A repair of the endpoint waits behind that change, so revert it for now. Changed settings: {}",
+            update.changed_paths()
+        );
+        return Hold::person(reason::REBOOT_REQUIRED, text).with_recheck(settings.probe);
+    }
     if stopped_control_planes(facts).any(|other| !has_working_member(other)) {
         return reboot_forbidden(facts, update, purpose, settings);
     }
@@ -119,7 +130,7 @@ fn reboot_forbidden(
     let (text, awaits) = match (purpose, &facts.cluster) {
         (None, Ok(cluster)) => (
             format!(
-                "{why}. If this change is the repair, let Ichor stage it ({}), and {restart}. Changed settings: {changed}",
+                "{why}. If this change is the repair, let Ichor stage it ({} --only stage), and {restart}. Changed settings: {changed}",
                 accept_command(cluster)
             ),
             vec![risks::change(
@@ -129,7 +140,9 @@ fn reboot_forbidden(
             )],
         ),
         (Some(_), _) | (None, Err(_)) => (
-            format!("{why}. The change is staged, so {restart}. Changed settings: {changed}"),
+            format!(
+                "{why}. Only if the staged change is the repair, {restart}. Changed settings: {changed}"
+            ),
             Vec::new(),
         ),
     };

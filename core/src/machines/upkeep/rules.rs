@@ -8,7 +8,7 @@ use crate::config::assessment::is_install_disk;
 use crate::config::configuration::{Rendered, Update};
 use crate::config::risks;
 use crate::last_change::{
-    ChangeState, has_failed_try, reboot_record, staged_hash, unproven_content,
+    ChangeState, has_failed_try, pending_hash, reboot_record, staged_hash, unproven_content,
 };
 use crate::machines::change::contact::{Arrival, arrival};
 use crate::machines::change::reboot::{
@@ -88,6 +88,12 @@ fn change<'a>(facts: &'a Facts, settings: &Settings) -> Step<'a> {
         Err(hold) => return Step::Wait(commit::early_pending_edits_hold(facts).unwrap_or(hold)),
     };
     if update.differences.is_empty() {
+        // Half of a commit may look like the revert of a pending change [whole-commits].
+        if pending_hash(&facts.machine).is_some()
+            && let Some(hold) = commit::pending_edits_hold(facts)
+        {
+            return Step::Wait(hold);
+        }
         let is_reverted = waits_for_boot(facts, &update.rendered);
         return if is_reverted && may_replace_staged(facts, upkeep, settings) {
             acceptance::update_hold(facts, upkeep, settings)

@@ -26,6 +26,8 @@ pub enum Event {
     PowerCut,
     /// A person asks Ichor to reboot a machine.
     RebootByIchor(usize),
+    /// The same, and no time passes until the machine has booted.
+    Deliver(usize),
     /// A person asks for a rolling reboot, perhaps only of the machines that require one.
     RollingReboot(bool),
     /// A person deletes the unfinished operations.
@@ -161,6 +163,7 @@ impl World {
                 true
             }
             Event::RebootByIchor(index) => self.start_reboot(index),
+            Event::Deliver(index) => self.reboot_at_once(index),
             Event::RollingReboot(only_required) => self.start_rolling_reboot(only_required),
             Event::Cancel => self.cancel(|_| true),
             Event::PauseOperations(is_paused) => self.pause_operations(is_paused),

@@ -123,7 +123,7 @@ fn with_staged_edit(edit: Value) -> World {
     let mut world = World::new(0);
     for event in [
         Event::Commit(Setting::Env, Value::Sickens),
-        Event::Reboot(3),
+        Event::Deliver(3),
         Event::Edit(Setting::Env, edit),
     ] {
         world.happen(event);
@@ -138,7 +138,7 @@ fn with_staged_edit(edit: Value) -> World {
 fn a_staged_edit_stays_held_if_its_machine_dies_and_the_rest_is_reverted() {
     let mut world = with_staged_edit(Value::Kills);
     for event in [
-        Event::Reboot(3),
+        Event::Deliver(3),
         Event::Edit(Setting::Label, Value::Absent),
         Event::Rolling(true),
     ] {
@@ -167,7 +167,7 @@ fn a_person_reboots_two_stuck_control_planes_into_their_correction() {
     for event in [
         Event::Rolling(true),
         Event::Edit(Setting::Env, Value::Stalls),
-        Event::Reboot(1),
+        Event::Deliver(1),
         Event::Edit(Setting::Env, Value::Good),
     ] {
         world.happen(event);
@@ -231,7 +231,7 @@ fn an_upgrade_does_not_boot_into_a_change_that_was_repaired_by_hand() {
     let mut world = World::new(0);
     for event in [
         Event::Edit(Setting::Env, Value::Sickens),
-        Event::Reboot(0),
+        Event::Deliver(0),
         Event::Repair,
         Event::Upgrade,
     ] {
@@ -427,7 +427,7 @@ fn the_reboot_policy_boots_a_stuck_machine_into_its_revert() {
     let mut world = World::new(1);
     for event in [
         Event::Edit(Setting::Env, Value::Stalls),
-        Event::Reboot(3),
+        Event::Deliver(3),
         Event::Edit(Setting::Env, Value::Absent),
         Event::Rolling(true),
     ] {

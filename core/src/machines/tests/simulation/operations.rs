@@ -56,6 +56,17 @@ impl World {
         machine.exists && machine.is_installed && self.start(spec)
     }
 
+    /// Returns whether the machine has booted.
+    pub fn reboot_at_once(&mut self, index: usize) -> bool {
+        let boot = self.machines[index].boot;
+        self.start_reboot(index)
+            && (0..10).any(|_| {
+                self.work(vec![Work::Machine(index)]);
+                self.work(vec![Work::Operations]);
+                self.machines[index].boot != boot
+            })
+    }
+
     pub fn start_rolling_reboot(&mut self, only_required: bool) -> bool {
         let block = json!({"onlyRequired": only_required, "maxUnavailable": 2});
         self.start(json!({"kind": "reboot", "rollingReboot": block}))

@@ -1,7 +1,7 @@
 //! Scenarios in which a machine is due for a setting while another one tests it
 //! [one-test-at-a-time].
 
-use super::events::Event::{Accept, AddMachine, Edit, Reboot, Repair, Rolling, Upgrade};
+use super::events::Event::{Accept, AddMachine, Deliver, Edit, Repair, Rolling, Upgrade};
 use super::patches::Setting::{Env, Kubelet, Link, Remedy, Sysctl};
 use super::patches::Value::{Absent, Good, Kills, Sickens, Stalls, Unusable};
 use super::scenario::Fault::{Fails, OldOperations, Stale};
@@ -102,7 +102,7 @@ fn the_policy_asks_again_after_its_drain_and_finds_what_a_person_has_booted() {
         Do(Rolling(true)),
         Do(Edit(Env, Stalls)),
         Run(1),
-        Do(Reboot(4)),
+        Do(Deliver(4)),
         First(&[Machine(4)]),
         Run(4),
     ]);
@@ -138,7 +138,7 @@ fn a_machine_that_a_person_has_repaired_proves_nothing_for_a_batch() {
         &[
             Do(Edit(Env, Sickens)),
             Run(1),
-            Do(Reboot(1)),
+            Do(Deliver(1)),
             Run(6),
             Do(Edit(Sysctl, Sickens)),
             Run(1),
@@ -172,7 +172,7 @@ fn no_worker_stages_a_failed_change_while_the_only_control_plane_tries_another_o
         &[
             Do(Edit(Env, Sickens)),
             Run(1),
-            Do(Reboot(0)),
+            Do(Deliver(0)),
             Run(8),
             // After this gap, the kubelet has not been down for long enough to skip the try.
             Inject(Fails(0, "visit")),
@@ -224,7 +224,7 @@ fn a_failed_read_before_a_change_does_not_make_its_fault_look_older() {
         Run(1),
         Inject(Fails(3, "store_report")),
         Run(1),
-        Do(Reboot(3)),
+        Do(Deliver(3)),
         Run(6),
         Do(AddMachine),
         Run(1),
@@ -277,7 +277,7 @@ fn an_upgrade_that_waits_for_a_test_does_not_boot_the_change_after_its_revert() 
     while world.request(0).is_none() {
         world.work(vec![Operations]);
     }
-    world.happen(Reboot(2));
+    world.happen(Deliver(2));
     world.run(2);
     world.happen(Edit(Env, Absent));
     world.happen(Repair);

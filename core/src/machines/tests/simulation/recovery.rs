@@ -7,7 +7,7 @@ use super::world::{Machine, World};
 use crate::OperationExt as _;
 use crate::last_change::{self, ChangeState, has_failed_try};
 use crate::machines::tests::ready;
-use crate::operations::reboot_policy::is_policy_reboot;
+use crate::operations::reboot_policy::{is_policy_reboot, missing_operation};
 use crate::talos::membership::{has_joined, is_running};
 use ichor_crds::Acceptance;
 
@@ -106,8 +106,13 @@ impl World {
                         .any(|other| other != index && self.stays_sick(other));
                 let guards_quorum = (is_other_stopped && self.is_control_plane(index))
                     || dead == self.control_planes;
-                let has_it = machine.saved == self.wanted(index)
-                    && (machine.runs == machine.saved || self.awaits_drain(index));
+                let has_it = if self.awaits_drain(index) {
+                    !machine.runs.harm()
+                        || machine.saved == self.wanted(index)
+                        || machine.exposed_to.is_empty()
+                } else {
+                    [machine.runs, machine.saved] == [self.wanted(index); 2]
+                };
                 let lacks_control_plane = !machine.is_installed
                     && (0..self.control_planes).all(|other| self.stays_sick(other));
                 machine.is_silent()
@@ -123,11 +128,11 @@ impl World {
         self.require(false, STUCK);
     }
 
-    /// Whether a machine has staged a setting that needs a reboot, while a blocked drain may hold all reboots.
+    /// Whether a machine lacks a setting that needs a reboot, while a blocked drain may hold all reboots.
     fn awaits_drain(&self, index: usize) -> bool {
         let machine = &self.machines[index];
-        let mut staged = machine.saved.changed(machine.runs);
-        self.blocked_drain.is_some() && staged.any(|setting| setting == Setting::Env as usize)
+        let mut pending = self.wanted(index).changed(machine.runs);
+        self.blocked_drain.is_some() && pending.any(|setting| setting == Setting::Env as usize)
     }
 
     /// Whether a machine is out of service until such a reboot.
@@ -136,7 +141,7 @@ impl World {
         machine.runs.harm() && !is_running(&machine.object) && self.awaits_drain(index)
     }
 
-    /// Whether a working machine waits for a link that another one has staged after a failed try, and cannot boot because of a blocked drain.
+    /// Whether a working machine waits for a link that is pending on another one after a failed try, and cannot boot because of a blocked drain.
     fn awaits_boot_of_link(&self, index: usize) -> bool {
         let changes_link = |next: Patches, runs: Patches| {
             next.changed(runs).any(|at| at == Setting::Link as usize)
@@ -146,7 +151,7 @@ impl World {
             other != index
                 && self.blocked_drain.is_some()
                 && has_failed_try(&first.object)
-                && changes_link(first.saved, first.runs)
+                && changes_link(self.wanted(other), first.runs)
         });
         let machine = &self.machines[index];
         is_unconfirmed
@@ -193,22 +198,21 @@ impl World {
             let Some(status) = &self.machines[index].object.status else {
                 continue;
             };
+            let (_, _, message) = ready(status);
             // No policy reboots a machine that has never joined its cluster.
             let machine = &self.machines[index];
-            let is_broken_before_joining =
-                machine.runs.harm() && !machine.saved.harm() && !has_joined(&machine.object);
-            // Nor does it reboot a control plane while another one is stopped. The status asks for that reboot.
-            let is_stuck_without_quorum = machine.runs.stall()
-                && !machine.saved.stall()
-                && dead_control_planes > 1
-                && ready(status)
-                    .2
-                    .contains("etcd has no quorum. Reboot the machine");
-            if is_broken_before_joining
-                || is_stuck_without_quorum
-                || ready(status).2.contains("another machine restarted")
-            {
+            let is_broken_before_joining = machine.runs.harm() && !has_joined(&machine.object);
+            // A person who has cancelled its operation has declined the change.
+            let is_declined = machine.runs != self.wanted(index)
+                && missing_operation(&self.cluster, &Vec::from_iter(&self.operations)).is_some();
+            // Nor does Ichor reboot a control plane while another one is stopped.
+            if message.contains("Only if the staged change is the repair") && machine.runs.harm() {
                 self.attempt(Event::Reboot(index));
+            } else if is_broken_before_joining
+                || is_declined
+                || message.contains("another machine restarted")
+            {
+                self.attempt(Event::RebootByIchor(index));
             }
         }
         // An upgrade that has begun with one control plane keeps the lock while another one is dead.

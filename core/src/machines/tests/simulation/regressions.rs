@@ -2,7 +2,7 @@
 //! rule in its name is missing.
 
 use super::events::Event::{
-    Accept, AddMachine, BlockDrain, Commit, Edit, HideBoot, Pause, PowerOff, Reboot, Remove,
+    Accept, AddMachine, BlockDrain, Commit, Deliver, Edit, HideBoot, Pause, PowerOff, Remove,
     Repair, Rolling, Upgrade,
 };
 use super::patches::Setting::{Env, Label, Link, Name, Sysctl};
@@ -73,7 +73,7 @@ fn an_edit_that_looks_undone_does_not_release_what_the_broken_machine_still_runs
         Do(Edit(Env, Stalls)),
         Do(Commit(Sysctl, Unusable)),
         Run(1),
-        Do(Reboot(3)),
+        Do(Deliver(3)),
         Run(7),
         Do(Commit(Sysctl, Good)),
         Inject(NoResponse(3)),
@@ -111,7 +111,7 @@ fn a_machine_that_has_recovered_holds_nothing_while_it_waits_for_a_reboot() {
         Do(PowerOff(4)),
         Run(2),
         Do(Commit(Env, Kills)),
-        Do(Reboot(4)),
+        Do(Deliver(4)),
         Do(Edit(Env, Good)),
     ]);
 }
@@ -155,7 +155,7 @@ fn a_dropped_change_does_not_look_undone_if_the_report_is_lost() {
     play(&[
         Do(Commit(Env, Sickens)),
         Run(1),
-        Do(Reboot(3)),
+        Do(Deliver(3)),
         Do(Repair),
         Run(2),
         Do(Edit(Env, Absent)),
@@ -200,7 +200,7 @@ fn the_reboot_policy_leaves_a_machine_that_waits_for_a_stuck_control_plane() {
             Run(4),
             Do(Edit(Env, Good)),
             First(&[Machine(0)]),
-            Do(Reboot(1)),
+            Do(Deliver(1)),
         ],
     );
 }
@@ -233,7 +233,7 @@ fn two_broken_control_planes_boot_their_revert_while_etcd_works() {
             Do(Edit(Env, Sickens)),
             Run(2),
             Do(Edit(Sysctl, Unusable)),
-            Do(Reboot(2)),
+            Do(Deliver(2)),
             Run(9),
             Inject(Fails(0, "controller_log")),
             Run(2),
@@ -392,7 +392,7 @@ fn a_begun_upgrade_does_not_boot_a_change_that_has_failed_meanwhile() {
         Run(2),
         Do(Upgrade),
         Run(2),
-        Do(Reboot(1)),
+        Do(Deliver(1)),
         Run(14),
         Do(Repair),
         Run(6),
@@ -404,7 +404,7 @@ fn no_machine_stages_a_booted_change_whose_verdict_is_late() {
     play(&[
         Do(Edit(Env, Sickens)),
         Run(1),
-        Do(Reboot(0)),
+        Do(Deliver(0)),
         Run(2),
         Inject(Fails(0, "store_report")),
         Inject(Fails(0, "store_report")),
@@ -422,7 +422,7 @@ fn a_retried_change_stays_held_if_its_first_call_is_lost() {
         Do(Edit(Env, Stalls)),
         Do(Commit(Sysctl, Unusable)),
         Run(1),
-        Do(Reboot(3)),
+        Do(Deliver(3)),
         Run(7),
         Do(Edit(Env, Absent)),
         Run(1),
@@ -459,15 +459,15 @@ fn an_accepted_try_of_a_broken_machine_that_cannot_be_repeated_holds_no_worker()
         &[
             Do(Edit(Env, Sickens)),
             Run(1),
-            Do(Reboot(0)),
-            Do(Reboot(1)),
+            Do(Deliver(0)),
+            Do(Deliver(1)),
             Run(5),
             Do(Edit(Link, Good)),
             Inject(KilledBeforeCall(0)),
             Run(8),
             Do(Edit(Env, Kills)),
             Run(3),
-            Do(Reboot(1)),
+            Do(Deliver(1)),
             Run(5),
         ],
     );
@@ -613,7 +613,7 @@ fn a_worker_that_is_powered_off_while_sick_with_its_change_gets_a_verdict() {
         play(&[
             Do(Edit(Env, value)),
             Run(3),
-            Do(Reboot(3)),
+            Do(Deliver(3)),
             Do(PowerOff(3)),
             Run(8),
             Do(AddMachine),

@@ -100,9 +100,7 @@ pub fn boots_unchecked_configuration(task: &Task) -> bool {
     if has_outcome(task, DeliveryOutcome::Staged) {
         return staged_change(task) != task.entry.change.as_ref();
     }
-    has_outcome(task, DeliveryOutcome::Without)
-        && !task.terms.only_required
-        && task.entry.change.is_some()
+    has_outcome(task, DeliveryOutcome::Without) && !task.terms.only_required
 }
 
 fn staged_change(task: &Task) -> Option<&String> {
