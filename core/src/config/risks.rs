@@ -207,9 +207,9 @@ fn subnet_lists(machine: &TalosMachine, running: &Config, next: &Config) -> Vec<
 
 /// Returns the lists of subnets that must select an address at the machine's next boot.
 ///
-/// `next` is the configuration for that boot, if Talos returns one. Without it, the machine boots
-/// the `running` configuration, unless Ichor has staged another. In that case nothing can be
-/// checked, and the result is empty.
+/// `next` is the configuration for that boot, or `None` if Talos does not return what is on its
+/// disk. The disk then has the `running` configuration, unless Ichor has staged another. In that case
+/// nothing can be checked, and the result is empty.
 pub fn subnet_lists_of_boot(
     machine: &TalosMachine,
     last: &LastChange,

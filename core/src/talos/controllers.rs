@@ -129,8 +129,10 @@ pub struct NextBoot {
     /// The controllers that fail now.
     pub failed: Vec<Failed>,
     /// How the configuration of the next boot differs from the running configuration. `None` if
-    /// Talos does not return the configuration of the next boot.
+    /// the configuration of the next boot is not known.
     pub staged: Option<Vec<Difference>>,
+    /// Whether the next boot has a pending configuration that could not be rendered.
+    pub is_unrendered: bool,
     /// Whether the service `cri` is known not to run. It is false if the service was not read.
     pub lacks_cri: bool,
     /// Whether the subnets of the kubelet and of etcd select an address after the next boot.
@@ -268,15 +270,18 @@ impl Failed {
     /// Whether these differences edit or remove a setting that the controller reads. Only the next
     /// boot shows whether they correct the failure.
     pub(crate) fn may_be_corrected_by(&self, differences: &[Difference]) -> bool {
-        let Purpose::Start(part) = self.purpose else {
-            return false;
-        };
         // A difference without a current value only adds a setting.
-        let mut edits = differences.iter().filter(|edit| edit.current.is_some());
-        edits.any(|edit| {
-            let path = edit.path.trim_start_matches("document ");
-            part.has_setting(path)
-        })
+        differences
+            .iter()
+            .any(|edit| edit.current.is_some() && self.reads(&edit.path))
+    }
+
+    /// Whether a part of the machine needs the controller, and has the setting at this path.
+    pub(crate) fn reads(&self, path: &str) -> bool {
+        match self.purpose {
+            Purpose::Start(part) => part.has_setting(path.trim_start_matches("document ")),
+            Purpose::Setting(_) => false,
+        }
     }
 
     fn describe(&self) -> String {

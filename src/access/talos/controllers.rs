@@ -13,7 +13,7 @@ use ichor_core::config::risks::subnet_lists_of_boot;
 use ichor_core::config::subnets::SubnetList;
 use ichor_core::last_change::LastChange;
 use ichor_core::machines::ControllerLog;
-use ichor_core::operations::preflight::needs_time_servers;
+use ichor_core::operations::preflight::{BootSource, needs_time_servers};
 use ichor_core::talos::controllers::{self, Event, Failed, NextBoot, Subnets};
 use ichor_core::talos::time_sync::TimeServers;
 use ichor_crds::{NodeAddress, TalosMachine};
@@ -22,7 +22,7 @@ use ichor_talos::{Connection, TalosError};
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// Time limit for all reads of one machine together, apart from the check of its time servers.
+/// Time limit for getting one configuration of a machine, and for all checks of its settings together.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time to wait after a controller has restarted. A controller that cannot use the configuration
 /// fails again within this time.
@@ -60,18 +60,19 @@ impl Machine {
 }
 
 impl Machines {
-    /// Connects to a machine, and reads whether its next boot is at risk. The machine's identity is
-    /// not checked here, because the steps of an operation check it before they act.
-    pub async fn next_boot(
+    /// Connects to a machine, and reads whether a reboot by Ichor is at risk. The machine's identity
+    /// is not checked here, because the steps of an operation check it before they act.
+    pub async fn next_boot<F: Future<Output = Option<Config>>>(
         &self,
         cluster: &Managed,
         machine: &TalosMachine,
+        render: impl FnOnce(Config) -> F,
     ) -> Result<NextBoot, String> {
         let connection = self
             .dial_unverified(cluster, machine)
             .await
             .ok_or(UNREADABLE)?;
-        next_boot(&connection, machine).await
+        next_boot(&connection, machine, BootSource::of_reboot(machine), render).await
     }
 
     /// Connects to the address of a machine, without a check of its identity.
@@ -86,15 +87,36 @@ impl Machines {
     }
 }
 
-/// Reads whether the next boot of a machine is at risk: its staged configuration, its subnets, its
-/// failing controllers and its time servers. The connection needs the role `os:admin`.
-pub async fn next_boot(
+/// The configurations of a machine before and after its next boot.
+struct Configs {
+    source: BootSource,
+    /// `None` if Ichor cannot parse it.
+    running: Option<Config>,
+    /// `None` if Talos does not return it, or if the pending configuration cannot be rendered.
+    next: Option<Config>,
+}
+
+/// Reads whether the next boot of a machine is at risk: its configuration, its subnets, its failing
+/// controllers and its time servers. The connection needs the role `os:admin`.
+///
+/// `render` turns the running configuration into the pending one, and is only called for that `source`.
+pub async fn next_boot<F: Future<Output = Option<Config>>>(
     connection: &Connection,
     machine: &TalosMachine,
+    source: BootSource,
+    render: impl FnOnce(Config) -> F,
 ) -> Result<NextBoot, String> {
-    let time_check = timeout(TIME_CHECK_TIMEOUT, check_time_servers(connection, machine));
+    let configs = Box::pin(read_configs(connection, source, render))
+        .await
+        .ok_or(UNREADABLE)?;
+    let is_unrendered =
+        source == BootSource::Pending && configs.running.is_some() && configs.next.is_none();
+    let time_check = timeout(
+        TIME_CHECK_TIMEOUT,
+        check_time_servers(connection, machine, &configs),
+    );
     let (boot, time_servers) = tokio::join!(
-        Box::pin(check_settings(connection, machine)),
+        Box::pin(check_settings(connection, machine, &configs)),
         Box::pin(time_check)
     );
     let time_servers = match time_servers {
@@ -102,13 +124,41 @@ pub async fn next_boot(
         Ok(Err(_)) | Err(_) => TimeServers::Unread,
     };
     let boot = match boot {
-        // The caller turns an error into a mere warning, but dead time servers must block the reboot.
-        Err(_) if time_servers == TimeServers::Silent => NextBoot::default(),
+        // The caller turns an error into a mere warning, but these two must block the reboot.
+        Err(_) if time_servers == TimeServers::Silent || is_unrendered => NextBoot::default(),
         boot => boot?,
     };
     Ok(NextBoot {
+        is_unrendered,
         time_servers,
         ..boot
+    })
+}
+
+/// Reads the running configuration, and takes the next one from `source`. Returns `None` if a call to
+/// Talos fails.
+async fn read_configs<F: Future<Output = Option<Config>>>(
+    connection: &Connection,
+    source: BootSource,
+    render: impl FnOnce(Config) -> F,
+) -> Option<Configs> {
+    let running = timeout(READ_TIMEOUT, connection.configuration()).await;
+    let running = parse(running.ok()?.ok()?);
+    let next = match (source, running.clone()) {
+        (_, None) => None,
+        (BootSource::Pending, Some(running)) => {
+            timeout(READ_TIMEOUT, render(running)).await.ok().flatten()
+        }
+        (BootSource::Disk, Some(_)) => {
+            let on_disk = timeout(READ_TIMEOUT, connection.next_configuration()).await;
+            parse(on_disk.ok()?.ok()?)
+        }
+        (BootSource::Running, running) => running,
+    };
+    Some(Configs {
+        source,
+        running,
+        next,
     })
 }
 
@@ -116,16 +166,16 @@ pub async fn next_boot(
 async fn check_time_servers(
     connection: &Connection,
     machine: &TalosMachine,
+    configs: &Configs,
 ) -> Result<TimeServers, TalosError> {
     // A machine that already waits for the time loses nothing by a reboot, which may even heal it.
     if connection.awaits_time().await? {
         return Ok(TimeServers::NoProblemFound);
     }
-    let Some(running) = parse(connection.configuration().await?) else {
+    let Some(running) = &configs.running else {
         return Ok(TimeServers::Unread);
     };
-    let next = parse(connection.next_configuration().await?);
-    if !needs_time_servers(machine, &running, next.as_ref()) {
+    if !needs_time_servers(machine, configs.source, running, configs.next.as_ref()) {
         return Ok(TimeServers::NoProblemFound);
     }
     Ok(if stay_silent(connection, TIME_QUERIES).await? {
@@ -139,22 +189,24 @@ fn parse(configuration: Option<String>) -> Option<Config> {
     Config::parse(&configuration?).ok()
 }
 
-/// Reads the staged configuration, the subnets and the failing controllers of a machine.
+/// Checks the next configuration, the subnets and the failing controllers of a machine.
 async fn check_settings(
     connection: &Connection,
     machine: &TalosMachine,
+    configs: &Configs,
 ) -> Result<NextBoot, String> {
     let read = async {
         let mut boot = NextBoot::default();
-        let running = parse(connection.configuration().await?);
-        let next = parse(connection.next_configuration().await?);
-        if let Some(running) = &running {
-            boot.staged = next.as_ref().map(|next| controllers::staged(running, next));
-            let lists =
-                subnet_lists_of_boot(machine, &LastChange::of(machine), running, next.as_ref());
+        let next = configs.next.as_ref();
+        // Only the disk can be assumed to have the running configuration.
+        if let Some(running) = &configs.running
+            && (next.is_some() || configs.source == BootSource::Disk)
+        {
+            boot.staged = next.map(|next| controllers::staged(running, next));
+            let lists = subnet_lists_of_boot(machine, &LastChange::of(machine), running, next);
             boot.subnets = check_subnets(connection, &lists).await;
-            let booted = next.as_ref().unwrap_or(running);
-            boot.obstacles = breaking::obstacles(booted, machine.is_control_plane());
+            boot.obstacles =
+                breaking::obstacles(next.unwrap_or(running), machine.is_control_plane());
         }
         match failed_controllers(connection).await {
             Ok(failed) => boot.failed = failed,

@@ -4,7 +4,7 @@
 
 use super::access::{API_TIMEOUT, as_administrator, talos_admin_credential};
 use crate::access::{Factory, Nodes, next_boot, running_endpoints};
-use crate::actions::config::{connect, read_cluster, render};
+use crate::actions::config::{ClusterObjects, connect, read_cluster, read_secrets, render};
 use crate::actions::machine::live::dialer;
 use futures::future::join_all;
 use ichor_core::MachineExt as _;
@@ -12,13 +12,17 @@ use ichor_core::common::version::Minor;
 use ichor_core::config::breaking;
 use ichor_core::config::image::{Installer, Origin, factory_url};
 use ichor_core::machines::change::claims::{ClaimLimits, claims};
-use ichor_core::operations::preflight::{Components, Facts, Reading, Readings, RunningEndpoint};
+use ichor_core::operations::preflight::{
+    BootSource, Components, Facts, Reading, Readings, RunningEndpoint,
+};
 use ichor_core::operations::steps::check;
 use ichor_core::operations::steps::storage;
 use ichor_core::talos::controllers::NextBoot;
-use ichor_crds::{AccessMode, Snapshot, TalosCluster, TalosEtcdBackup};
+use ichor_crds::{AccessMode, Snapshot, TalosCluster, TalosEtcdBackup, TalosMachine};
+use ichor_machineconfig::{Config, Secrets};
 use kube::{Api, Client, ResourceExt as _};
 use std::collections::BTreeMap;
+use std::future::ready;
 use std::time::Duration;
 
 /// Time limit for reading the volumes of the cluster, whose API may be down.
@@ -149,27 +153,64 @@ async fn read_next_boots(
     facts: &Facts<'_>,
     allow_local_addresses: bool,
 ) -> Reading<BTreeMap<String, Reading<NextBoot>>> {
-    let booted: Vec<_> = facts.rebooted().chain(facts.restored()).collect();
+    let rebooted = facts
+        .rebooted()
+        .map(|machine| (machine, BootSource::of_reboot(machine)));
+    let restored = facts.restored().map(|machine| (machine, BootSource::Disk));
+    let booted: Vec<_> = rebooted
+        .chain(restored)
+        .take(NEXT_BOOT_MACHINES_MAX)
+        .collect();
     if booted.is_empty() {
         return Ok(BTreeMap::new());
     }
     let credential =
         &read_with_timeout(API_TIMEOUT, talos_admin_credential(client, facts.cluster)).await?;
     let dialer = &dialer(allow_local_addresses);
-    let reads = booted
-        .into_iter()
-        .take(NEXT_BOOT_MACHINES_MAX)
-        .map(|machine| async move {
-            let dial = tokio::time::timeout(DIAL_TIMEOUT, connect(machine, credential, dialer));
-            let boot = match dial.await {
-                Ok(Ok(connection)) => next_boot(&connection, machine).await,
-                Ok(Err(_)) | Err(_) => {
-                    Err("a machine does not respond to this computer".to_owned())
-                }
-            };
-            (machine.name_any(), boot)
-        });
+    let objects = if booted
+        .iter()
+        .any(|(_, source)| *source == BootSource::Pending)
+    {
+        Box::pin(read_with_secrets(client, facts.cluster)).await
+    } else {
+        None
+    };
+    let objects = objects.as_ref();
+    let reads = booted.into_iter().map(|(machine, source)| async move {
+        let render =
+            |running| ready(objects.and_then(|all| render_pending(all, machine, &running)));
+        let dial = tokio::time::timeout(DIAL_TIMEOUT, connect(machine, credential, dialer));
+        let boot = match dial.await {
+            Ok(Ok(connection)) => next_boot(&connection, machine, source, render).await,
+            Ok(Err(_)) | Err(_) => Err("a machine does not respond to this computer".to_owned()),
+        };
+        (machine.name_any(), boot)
+    });
     Ok(join_all(reads).await.into_iter().collect())
+}
+
+/// Reads the objects of a cluster, with the Secrets of patches that the user may read.
+async fn read_with_secrets(client: &Client, cluster: &TalosCluster) -> Option<ClusterObjects> {
+    let mut objects = read_cluster(client, cluster.clone()).await.ok()?;
+    let namespace = cluster.namespace().unwrap_or_default();
+    read_secrets(client, &namespace, &mut objects.patches)
+        .await
+        .ok()?;
+    Some(objects)
+}
+
+/// Renders the pending configuration of a machine. No check reads a key, so the keys of the machine
+/// are assumed. Returns `None` if one of its patches was not read, or does not render.
+fn render_pending(
+    all: &ClusterObjects,
+    machine: &TalosMachine,
+    running: &Config,
+) -> Option<Config> {
+    let secrets = Secrets::assumed_for(running);
+    let rendered = all
+        .objects(machine)
+        .render_complete(Some(running), &secrets);
+    Some(rendered.ok()?.keep_unknown(running))
 }
 
 /// Asks the machines in [`Facts::endpoint_users`] which Kubernetes endpoint they use now. Fails if

@@ -2,6 +2,7 @@
 //! the checks need, and `ichor_core::operations::preflight` decides.
 
 use super::context::Context;
+use crate::access::Managed;
 use crate::kit::Key;
 use futures::future::join_all;
 use ichor_core::MachineExt as _;
@@ -12,6 +13,7 @@ use ichor_core::operations::steps::{StepError, Task};
 use ichor_core::operations::{Halt, Kind, OperationFacts, Procedure, Report, halted};
 use ichor_core::talos::controllers::NextBoot;
 use ichor_crds::TalosMachine;
+use ichor_machineconfig::Config;
 use kube::ResourceExt as _;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -158,7 +160,8 @@ async fn read_next_boots(
     let cluster = machines.visited(&facts.cluster.name_any()).await;
     let cluster = &cluster.map_err(|_| "the secrets of the cluster cannot be read")?;
     let reads = unaccepted.into_iter().map(|machine| async move {
-        let boot = machines.next_boot(cluster, machine).await;
+        let render = |running| render_pending(context, cluster, machine, running);
+        let boot = machines.next_boot(cluster, machine, render).await;
         if let Err(why) = &boot {
             tracing::warn!(
                 why,
@@ -169,4 +172,17 @@ async fn read_next_boots(
         (machine.name_any(), boot)
     });
     Ok(join_all(reads).await.into_iter().collect())
+}
+
+/// Renders the pending configuration of a machine as its reconciler does, which also reports why that
+/// fails.
+async fn render_pending(
+    context: &Context,
+    cluster: &Managed,
+    machine: &TalosMachine,
+    running: Config,
+) -> Option<Config> {
+    let sources = context.sources.read_cached(cluster).await.ok()?;
+    let (update, _) = sources.render_update(machine, &running).await.ok()?;
+    Config::parse(update.rendered.text()).ok()
 }

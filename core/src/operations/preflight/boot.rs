@@ -1,8 +1,8 @@
 //! Checks that each machine would come back from its reboot [ask-talos-about-use].
 
-use super::{Facts, Finding, Hold, Reading, Readings, by_machine};
+use super::{BootSource, Facts, Finding, Hold, Reading, Readings, by_machine};
 use crate::MachineExt as _;
-use crate::last_change::{ChangeState, LastChange, Release, ServerKind, unproven_content};
+use crate::last_change::{ChangeState, LastChange, Release, ServerKind};
 use crate::machines::is_known_not_to_boot;
 use crate::talos::controllers::{self, NextBoot, Subnets};
 use crate::talos::time_sync::{self, TimeServers};
@@ -21,17 +21,35 @@ pub fn boot_consent(machine: &TalosMachine) -> Acceptance {
     Acceptance::new(Acceptance::FAILING_CONTROLLER, machine.label())
 }
 
-/// Whether the time servers of a machine must be asked before its reboot. `next` is the
-/// configuration of the next boot, if Talos returns one.
-pub fn needs_time_servers(machine: &TalosMachine, running: &Config, next: Option<&Config>) -> bool {
+/// Whether the time servers of a machine must be asked before its boot. `next` is the configuration
+/// from `source`, if it is known.
+pub fn needs_time_servers(
+    machine: &TalosMachine,
+    source: BootSource,
+    running: &Config,
+    next: Option<&Config>,
+) -> bool {
     // A failed change may have cut the machine off from its time servers, for example with a route.
-    if has_staged_correction(machine) {
+    if is_correction(machine, source) {
         return false;
     }
-    if next.is_none() && has_staged_time_settings(machine) {
+    if next.is_none() && source.changes(machine, time_sync::has_setting) {
         return false;
     }
     time_sync::boot_needs_running_servers(running, next.unwrap_or(running))
+}
+
+/// Lets a reboot wait while its pending configuration cannot be rendered. If the cause lasts, the
+/// change is soon blocked, and the running configuration is checked instead.
+///
+/// A plan needs no acceptance for this, because the controller may read Secrets that the user may not.
+pub(super) fn unrendered_changes(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding> {
+    let text = "the boot of the pending configuration is not checked, because a patch or its Secret cannot be read or rendered. The reboot waits until the controller has checked it";
+    let finding = Finding::unknown(text).holding(Hold::UntilChanged);
+    let affected = facts.rebooted().filter(|machine| {
+        next_boot(&readings.next_boots, machine).is_ok_and(|boot| boot.is_unrendered)
+    });
+    by_machine(affected.map(|machine| (machine.label(), finding.clone())))
 }
 
 /// Holds the reboot of a machine that has a failing Talos controller, or subnets that select none
@@ -49,7 +67,7 @@ pub(super) fn failing_controllers(facts: &Facts<'_>, readings: &Readings) -> Vec
                 unread.get_or_insert(why);
                 let has_known_problem =
                     is_known_not_to_boot(machine) || has_stored_finding(facts, machine);
-                (has_known_problem && !has_staged_correction(machine)).then(|| {
+                (has_known_problem && !reboots_into_correction(machine)).then(|| {
                     "at the last reading, Talos could not use one of its settings, or reached no time server".to_owned()
                 })
             }
@@ -85,7 +103,7 @@ pub(super) fn time_servers(facts: &Facts<'_>, readings: &Readings) -> Vec<Findin
             TimeServers::Silent => {
                 format!("{NO_TIME}. Repair or replace the time servers before the reboot")
             }
-            TimeServers::Unread if were_silent && !has_staged_correction(machine) => {
+            TimeServers::Unread if were_silent && !reboots_into_correction(machine) => {
                 "the check of its time servers has failed. Ichor repeats it".to_owned()
             }
             TimeServers::Unread => {
@@ -158,14 +176,20 @@ fn next_boot<'a>(
     reading.as_ref().map_err(String::clone)
 }
 
-/// Describes the failing controllers that would break the next boot, unless a staged configuration
-/// may correct them.
+/// Describes the failing controllers that would break the next boot, unless the configuration of
+/// that boot may correct them.
 fn controller_problem(machine: &TalosMachine, boot: &NextBoot) -> Option<String> {
     let mut failed = boot.failed.clone();
     failed.retain(|controller| {
         let is_corrected = match &boot.staged {
             Some(differences) => controller.may_be_corrected_by(differences),
-            None => has_staged_correction(machine),
+            // `unrendered_changes` lets the reboot wait until the differences are known.
+            None if boot.is_unrendered
+                && BootSource::Pending.changes(machine, |path| controller.reads(path)) =>
+            {
+                true
+            }
+            None => reboots_into_correction(machine),
         };
         controller.breaks_boot() && !is_corrected && !boot.is_failure_due_to_stuck_boot(controller)
     });
@@ -176,7 +200,7 @@ fn controller_problem(machine: &TalosMachine, boot: &NextBoot) -> Option<String>
 fn subnet_problem(machine: &TalosMachine, boot: &NextBoot) -> Option<String> {
     // A failed change may have removed the address, for example if it comes from an extension. The
     // address returns only when the machine boots the revert, so that reboot must not be held.
-    if has_staged_correction(machine) {
+    if reboots_into_correction(machine) {
         return None;
     }
     match &boot.subnets {
@@ -186,28 +210,18 @@ fn subnet_problem(machine: &TalosMachine, boot: &NextBoot) -> Option<String> {
     }
 }
 
-/// Whether the status of the machine records a staged change of its time settings.
-fn has_staged_time_settings(machine: &TalosMachine) -> bool {
-    ChangeState::of(machine) == ChangeState::Staged
-        && unproven_content(machine).is_some_and(|change| {
-            change
-                .paths()
-                .iter()
-                .any(|path| time_sync::has_setting(path))
-        })
+fn reboots_into_correction(machine: &TalosMachine) -> bool {
+    is_correction(machine, BootSource::of_reboot(machine))
 }
 
-/// Whether the machine has staged the correction of a failed change: its objects no longer contain
-/// the change, and the staged configuration is the current render.
-fn has_staged_correction(machine: &TalosMachine) -> bool {
+/// Whether `source` has the correction of a failed change: the objects no longer contain the change,
+/// and the boot has their current render.
+fn is_correction(machine: &TalosMachine, source: BootSource) -> bool {
     let last = LastChange::of(machine);
     let is_corrected = matches!(
         last.state(),
         ChangeState::Released(Release::Corrected) | ChangeState::Staged
     ) && last.has_verdict();
-    let declared = machine.config_hash();
-    is_corrected
-        && last
-            .staged
-            .is_some_and(|staged| Some(staged.config_hash.as_str()) == declared)
+    let booted = source.config_hash(machine);
+    is_corrected && booted.is_some() && booted == machine.config_hash()
 }

@@ -1,12 +1,11 @@
 //! Checks that the drains of a plan can finish, and that the evicted Pods can run elsewhere.
 
-use super::{Facts, Finding, Hold, Readings, Verdict, by_machine, check_reading};
+use super::{BootSource, Facts, Finding, Hold, Readings, Verdict, by_machine, check_reading};
 use crate::MachineExt as _;
 use crate::cluster::drain::{self, DrainSettings, Obstacle};
 use crate::cluster::nodes::Capacity;
 use crate::cluster::volumes::guards::{Database, Guard, Guarded};
 use crate::common::text::listed;
-use crate::last_change::has_deliverable_change;
 use crate::operations::kinds::{Batch, Request};
 use crate::operations::steps::always_drains;
 use crate::operations::withdrawal::is_automatic;
@@ -123,7 +122,7 @@ fn no_healthy_node_finding(healthy: &[String], sick: &[String]) -> Finding {
     Finding::warning(text).holding(Hold::UntilAccepted(entries.collect()))
 }
 
-/// Finds a drain after which all ready Nodes have `DiskPressure`. The reboot into a staged change
+/// Finds a drain after which all ready Nodes have `DiskPressure`. A reboot that activates a change
 /// only gets a warning, because that change may be a revert, or may give the Nodes more space.
 fn no_room_finding(facts: &Facts<'_>, nodes: &[String], capacity: &Capacity) -> Option<Finding> {
     let (drained, full): (Vec<String>, Vec<String>) = capacity
@@ -140,7 +139,11 @@ fn no_room_finding(facts: &Facts<'_>, nodes: &[String], capacity: &Capacity) -> 
         listed(&drained),
         listed(&full)
     ));
-    let activates_change = facts.rebooted().any(has_deliverable_change);
+    let activates_change = facts.rebooted().any(|machine| {
+        BootSource::of_reboot(machine)
+            .config_hash(machine)
+            .is_some()
+    });
     if activates_change && facts.operation.spec.kind == OperationKind::Reboot {
         return Some(finding);
     }

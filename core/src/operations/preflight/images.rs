@@ -6,12 +6,19 @@ use crate::MachineExt as _;
 use crate::common::text::listed;
 use crate::common::version::is_older;
 use crate::config::image::{ImageChange, Installer, Schematic, Upgrade, running_arguments};
+use crate::last_change::{Content, reboot_record};
 use crate::operations::withdrawal::is_automatic;
 use ichor_crds::text::bounded;
 use ichor_crds::{Acceptance, BootImage, TalosMachine};
 
 /// Maximum length of the value of an entry in `spec.accept`.
 const ACCEPTED_VALUE_MAX: usize = 512;
+
+/// The settings from which an installer takes the kernel arguments.
+const ARGUMENT_SETTINGS: [&str; 2] = [
+    "machine.install.extraKernelArgs",
+    "machine.install.grubUseUKICmdline",
+];
 
 /// Warns about downgrades, about images that are kept or replaced, and about images that the Image
 /// Factory lacks.
@@ -73,10 +80,10 @@ pub(super) fn ignored_arguments(facts: &Facts<'_>, _: &Readings) -> Vec<Finding>
         let mut arguments = upgrade.kernel_arguments(&image, running);
         let repeated = record.extra_kernel_arguments.as_deref().unwrap_or_default();
         arguments.retain(|argument| !repeated.contains(argument));
-        let is_installed = machine
-            .talos_version()
-            .is_some_and(|version| upgrade.is_reached(version, running));
-        if record.ignores_kernel_arguments != Some(true) || arguments.is_empty() || is_installed {
+        if record.ignores_kernel_arguments != Some(true)
+            || arguments.is_empty()
+            || is_installed(machine, upgrade)
+        {
             return None;
         }
         let finding = Finding::warning(format!(
@@ -103,6 +110,36 @@ pub(super) fn ignored_arguments(facts: &Facts<'_>, _: &Readings) -> Vec<Finding>
             .iter()
             .filter_map(|(machine, upgrade)| ignored(machine, upgrade)),
     )
+}
+
+/// Warns about kernel arguments in a pending change. The installer reads the running configuration,
+/// and a machine gets no part of a pending change before its reboot [send-with-reboot].
+pub(super) fn pending_arguments(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
+    let text = "the pending change edits the kernel arguments, but the installer reads the running configuration. To install them with this upgrade, reboot the machine first";
+    let affected = facts.plan.upgrades.iter().filter(|(machine, upgrade)| {
+        has_pending_arguments(machine) && !is_installed(machine, upgrade)
+    });
+    by_machine(affected.map(|(machine, _)| (machine.label(), Finding::warning(text))))
+}
+
+fn has_pending_arguments(machine: &TalosMachine) -> bool {
+    let Some(pending) = reboot_record(machine) else {
+        return false;
+    };
+    // A large change is stored as whole sections, such as `machine.install`.
+    let overlaps = |path: &str| {
+        ARGUMENT_SETTINGS
+            .iter()
+            .any(|setting| path.starts_with(setting) || setting.starts_with(path))
+    };
+    let change = Content::from_stored(&pending.parts, None);
+    change.paths().iter().any(|path| overlaps(path))
+}
+
+/// Whether the machine already runs the version and the image of the upgrade.
+fn is_installed(machine: &TalosMachine, upgrade: &Upgrade) -> bool {
+    let software = machine.talos_version().zip(machine.running_image());
+    software.is_some_and(|(version, running)| upgrade.is_reached(version, running))
 }
 
 /// Holds an upgrade that changes the overlay, because a board does not boot with the wrong overlay,

@@ -18,6 +18,7 @@ mod images;
 mod kubernetes;
 mod pending;
 mod request;
+mod source;
 #[cfg(test)]
 mod tests;
 
@@ -34,6 +35,7 @@ pub use held::{accepted, hold, needs_preflight, unaccepted, unconfirmed_claims};
 pub(crate) use images::image_change_findings;
 pub use images::overlay_change;
 pub(crate) use pending::is_about_to_need_reboot;
+pub use source::BootSource;
 
 use crate::common::text::listed;
 use ichor_crds::Acceptance;
@@ -42,7 +44,7 @@ type Check = fn(&Facts<'_>, &Readings) -> Vec<Finding>;
 
 /// The checks, in the order in which a plan shows their findings. Data loss comes last, so that it
 /// appears right above the prompt for confirmation.
-const CHECKS: [Check; 33] = [
+const CHECKS: [Check; 35] = [
     request::downgrade,
     kubernetes::removed_apis,
     kubernetes::components,
@@ -60,7 +62,9 @@ const CHECKS: [Check; 33] = [
     request::machines_left_out,
     images::warnings,
     images::ignored_arguments,
+    images::pending_arguments,
     images::lost_parts,
+    boot::unrendered_changes,
     boot::failing_controllers,
     boot::time_servers,
     boot::new_release,
@@ -111,7 +115,7 @@ pub enum Hold {
     Refused,
     /// The operation waits until the facts can be read.
     UntilRead,
-    /// The operation waits until other machines have got a pending change, or its verdict.
+    /// The operation waits until a pending change can be checked and staged, or is blocked.
     UntilChanged,
     /// The operation waits for these entries in `spec.accept`.
     UntilAccepted(Vec<Acceptance>),

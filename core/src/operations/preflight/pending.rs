@@ -1,7 +1,7 @@
 //! Checks what machines would boot into: a pending change, or a version of Talos that a cancelled
 //! upgrade has installed.
 
-use super::{Facts, Finding, Hold, Readings, by_machine};
+use super::{BootSource, Facts, Finding, Hold, Readings, by_machine};
 use crate::config::image::Installer;
 use crate::config::sections;
 use crate::last_change::{
@@ -122,13 +122,13 @@ pub fn is_about_to_need_reboot(machine: &TalosMachine) -> bool {
 }
 
 fn changes_etcd(machine: &TalosMachine) -> bool {
-    let is_of_etcd = |path: &String| {
+    let is_of_etcd = |path: &str| {
         matches!(
             sections::of(path).as_str(),
             "cluster.etcd" | "EtcdMemberConfig"
         )
     };
-    deliverable_change(machine).is_some_and(|change| change.paths().iter().any(is_of_etcd))
+    BootSource::of_reboot(machine).changes(machine, is_of_etcd)
 }
 
 /// Warns if a machine is powered off with a staged configuration. A revert cannot reach the machine

@@ -12,7 +12,7 @@ use crate::operations::{OperationFacts, Procedure, Turn, may_act_on, needs_lock,
 use crate::talos::controllers::{self, Event, NextBoot, Subnets};
 use crate::talos::time_sync::TimeServers;
 use crate::{Next, Parsed};
-use ichor_crds::{AUTOMATIC, OperationKind, OperationPhase, TalosOperationSpec};
+use ichor_crds::{AUTOMATIC, OperationKind, OperationPhase, StageState, TalosOperationSpec};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -145,15 +145,45 @@ impl Case {
         self
     }
 
-    fn with_staged_revert(mut self) -> Self {
+    fn with_pending_revert(mut self) -> Self {
         self.status().config_hash = Some("revert".to_owned());
         self.status().reboot = object(json!({"configHash": "revert"}));
         self.status().failed_change = object(json!({"verdict": "Corrected"}));
         self
     }
 
-    fn with_staged_change(mut self) -> Self {
-        self.status().reboot = object(json!({"configHash": "staged"}));
+    fn with_pending_change(mut self) -> Self {
+        self.status().reboot = object(json!({"configHash": "pending"}));
+        self
+    }
+
+    /// Gives `a` a change of one section in this state, which is a list of words.
+    fn with_change(mut self, section: &str, state: &str) -> Self {
+        let status = self.status();
+        status.boot_id = Some("boot-1".to_owned());
+        for word in state.split_whitespace() {
+            let pending = json!({"configHash": "new", "parts": [section]});
+            match word {
+                "pending" => status.reboot = object(pending),
+                "blocked" => {
+                    status.reboot = object(pending);
+                    status.reboot.get_or_insert_default().blocked_by = Some("why".to_owned());
+                }
+                "Reboot" | "Repair" | "Accepted" | "inherited" => {
+                    let purpose = (word != "inherited").then_some(word);
+                    status.staged =
+                        object(json!({"configHash": "new", "state": "Saved", "purpose": purpose}));
+                    status.unproven_change =
+                        object(json!({"parts": [section], "stagedOn": "boot-1"}));
+                }
+                "earlier" => status.staged.get_or_insert_default().config_hash = "old".to_owned(),
+                "withdrawing" => {
+                    status.staged.get_or_insert_default().state = StageState::Withdrawing
+                }
+                "trying" => status.network_try = Some(Box::default()),
+                outcome => status.delivery = object(json!({"request": "1", "outcome": outcome})),
+            }
+        }
         self
     }
 
@@ -279,13 +309,13 @@ fn cases() -> Vec<(Case, &'static str, &'static str)> {
         (reboot().nodes("a", "b"), "lastHealthyNode=a", "because these are not ready: b"),
         (reboot().nodes("a c", "b"), "", ""),
         (reboot().with_pressure("b"), "lastHealthyNode=a", "these have DiskPressure: b"),
-        (by_policy().with_pressure("b").with_staged_change(), "lastHealthyNode=a", "these have DiskPressure: b"),
-        (reboot().with_pressure("b").with_staged_change(), "", "these have DiskPressure: b"),
+        (by_policy().with_pressure("b").with_pending_change(), "lastHealthyNode=a", "these have DiskPressure: b"),
+        (reboot().with_pressure("b").with_pending_change(), "", "these have DiskPressure: b"),
         (reboot().with_pressure("a"), "", ""),
         (reboot().with_pressure("a b"), "", ""),
         (reboot().nodes("a b c", "").with_pressure("b"), "", ""),
         (reboot().nodes("b", "a").with_pressure("b"), "", ""),
-        (reboot().nodes("a", "b").with_pressure("a").with_staged_change(), "lastHealthyNode=a", "not ready: b"),
+        (reboot().nodes("a", "b").with_pressure("a").with_pending_change(), "lastHealthyNode=a", "not ready: b"),
         (reboot().nodes("b", "a"), "", ""),
         (reboot().nodes("", "a b"), "", ""),
         (reboot().nodes("a", ""), "", ""),
@@ -320,6 +350,13 @@ fn cases() -> Vec<(Case, &'static str, &'static str)> {
         (with(by_policy().running(IOMMU), repeated), "", ""),
         (with(by_policy().nodes("a", ""), repeated), "", "drains the Node itself"),
         (by_hand().wanting(IOMMU), "", ""),
+        (by_hand().with_change("machine.install.extraKernelArgs", "pending"), "", "the installer reads the running configuration"),
+        (by_policy().with_change("machine.install", "blocked"), "", "the installer reads the running configuration"),
+        (by_hand().with_change("machine.install.image", "pending"), "", ""),
+        (reboot().with_change("machine.install.extraKernelArgs", "pending"), "", ""),
+        (reboot().with_change("machine.env", "blocked"), "", "goes without the pending change if that is still held: why"),
+        (reboot().with_pressure("b").with_change("machine.env", "blocked"), "lastHealthyNode=a", "these have DiskPressure: b"),
+        (reboot().with_pressure("b").with_change("machine.env", "blocked Repair"), "", "these have DiskPressure: b"),
         (with(to_13(), older), "", ""),
         (with(to_13().nodes("a", ""), older), "", "drains the Node itself, even if no other Node"),
         (with(with(to_13(), older), without_drain), "", "drains the Node itself, even with --no-drain"),
@@ -344,28 +381,80 @@ fn cases() -> Vec<(Case, &'static str, &'static str)> {
 }
 
 #[test]
-fn the_plan_warns_about_staged_settings_of_the_only_etcd() {
-    for (control_planes, section, staged_on, want) in [
-        (1, "cluster.etcd", Some("boot-1"), true),
-        (1, "EtcdMemberConfig", Some("boot-1"), true),
-        (1, "cluster.etcd", None, false),
-        (1, "machine.env", Some("boot-1"), false),
-        (2, "cluster.etcd", Some("boot-1"), false),
-        (0, "cluster.etcd", Some("boot-1"), false),
+fn a_reboot_is_judged_by_the_configuration_that_it_will_boot() {
+    use BootSource::{Disk, Pending, Running};
+    for (state, want) in [
+        ("", Disk),
+        ("pending", Pending),
+        ("pending Waiting", Pending),
+        ("pending Reboot Staged", Pending),
+        ("pending inherited", Pending),
+        ("pending Repair earlier", Pending),
+        ("pending Repair earlier Staged", Disk),
+        ("pending Without", Disk),
+        ("pending trying", Disk),
+        ("blocked", Disk),
+        ("blocked Repair", Disk),
+        ("blocked Repair withdrawing", Running),
+        ("blocked Accepted", Running),
+        ("blocked inherited Staged", Disk),
+        ("inherited", Running),
+        ("Reboot", Running),
     ] {
-        let mut case = Case::new(on_a("reboot"));
+        let case = Case::new(on_a("reboot")).with_change("machine.env", state);
+        assert_eq!(
+            BootSource::of_reboot(&case.facts.machines[0]),
+            want,
+            "{state}"
+        );
+    }
+}
+
+#[test]
+fn an_unrendered_change_delays_the_reboot_and_asks_for_no_needless_acceptance() {
+    for (section, needs_acceptance) in [("machine.kubelet", false), ("machine.env", true)] {
+        let mut case = Case::new(on_a("reboot")).with_change(section, "pending");
+        let failure = Event {
+            controller: "k8s.KubeletSpecController",
+            at: at(0),
+            is_failure: true,
+        };
+        let boot = NextBoot {
+            failed: controllers::failed(&[failure], at(0)),
+            is_unrendered: true,
+            ..NextBoot::default()
+        };
+        case.readings.next_boots = Ok([("a".to_owned(), Ok(boot))].into());
+        let plan = case.in_the_plan();
+        assert!(texts(&plan)[0].contains("is not checked"), "{section}");
+        assert_eq!(!consent(&plan).is_empty(), needs_acceptance, "{section}");
+        assert!(case.reconcile() && !is_held(&case.facts.operation));
+    }
+}
+
+#[test]
+fn the_plan_warns_about_new_settings_of_the_only_etcd() {
+    for (control_planes, section, state, want) in [
+        (1, "cluster.etcd", "pending", true),
+        (1, "EtcdMemberConfig", "pending", true),
+        (1, "cluster.etcd", "blocked Repair", true),
+        (1, "cluster.etcd", "blocked", false),
+        (1, "cluster.etcd", "inherited", false),
+        (1, "machine.env", "pending", false),
+        (2, "cluster.etcd", "pending", false),
+        (0, "cluster.etcd", "pending", false),
+    ] {
+        let mut case = Case::new(on_a("reboot")).with_change(section, state);
         for machine in &mut case.facts.machines[..control_planes] {
             machine.spec.role = Some(ichor_crds::MachineRole::ControlPlane);
         }
-        case.status().boot_id = Some("boot-1".to_owned());
-        case.status().unproven_change = object(json!({"parts": [section], "stagedOn": staged_on}));
         let warns = |finding: &Finding| {
             finding.text.contains("nothing undoes them") && finding.hold == Hold::Warning
         };
         assert_eq!(
             case.in_the_plan().iter().any(warns),
             want,
-            "{control_planes} {section} {staged_on:?}"
+            "{control_planes} {section} {state}"
         );
     }
 }
@@ -663,7 +752,7 @@ fn a_failed_read_of_an_operator_does_not_end_its_hold() {
 
 /// [ask-talos-about-use]
 #[test]
-fn a_failing_controller_holds_a_reboot_and_an_upgrade_unless_its_correction_is_staged() {
+fn a_failing_controller_holds_a_reboot_and_an_upgrade_unless_the_boot_corrects_it() {
     const KUBELET: &str = "k8s.KubeletSpecController";
     let typo = "machine: {kubelet: {extraConfig: {maxPod: 1}}}";
     let both = "machine: {kubelet: {extraConfig: {maxPod: 1, podsPerCore: 1}}, env: {A: b}}";
@@ -779,22 +868,28 @@ fn dead_time_servers_are_a_warning_in_the_plan_of_a_restore() {
 #[test]
 fn a_reboot_into_a_correction_needs_no_time_server() {
     let running = ichor_machineconfig::Config::parse("machine: {}").expect("a configuration");
-    // Talos does not return the staged configuration here, so only the status shows it.
-    for (section, staged_on, want) in [
-        ("machine.time", Some("boot-1"), false),
-        ("TimeSyncConfig", Some("boot-1"), false),
-        ("machine.time", None, true),
-        ("machine.env", Some("boot-1"), true),
+    // The next configuration is not known here, so only the status shows the change.
+    for (section, state, want) in [
+        ("machine.time", "pending", false),
+        ("TimeSyncConfig", "pending", false),
+        ("machine.time", "blocked Repair", false),
+        ("machine.time", "blocked", true),
+        ("machine.time", "pending Without", true),
+        ("machine.time", "inherited", true),
+        ("machine.env", "pending", true),
     ] {
-        let mut case = Case::new(on_a("reboot"));
-        case.status().boot_id = Some("boot-1".to_owned());
-        case.status().unproven_change = object(json!({"parts": [section], "stagedOn": staged_on}));
-        let needs = needs_time_servers(&case.facts.machines[0], &running, None);
-        assert_eq!(needs, want, "{section} {staged_on:?}");
+        let case = Case::new(on_a("reboot")).with_change(section, state);
+        let machine = &case.facts.machines[0];
+        let needs = needs_time_servers(machine, BootSource::of_reboot(machine), &running, None);
+        assert_eq!(needs, want, "{section} {state}");
     }
-    let reverted = Case::new(on_a("reboot")).with_staged_revert();
+    // A restore boots from the disk, which lacks a pending revert.
+    let reverted = Case::new(on_a("reboot")).with_pending_revert();
     let machine = &reverted.facts.machines[0];
-    assert!(!needs_time_servers(machine, &running, Some(&running)));
+    for (source, want) in [(BootSource::Pending, false), (BootSource::Disk, true)] {
+        let needs = needs_time_servers(machine, source, &running, Some(&running));
+        assert_eq!(needs, want, "{source:?}");
+    }
 }
 
 #[test]
@@ -921,7 +1016,7 @@ fn subnets_without_an_address_hold_a_reboot_and_an_upgrade_but_no_revert() {
     ] {
         let mut case = Case::new(request.clone());
         if is_revert {
-            case = case.with_staged_revert();
+            case = case.with_pending_revert();
         }
         let boot = NextBoot {
             subnets: subnets.clone(),
@@ -958,7 +1053,7 @@ fn the_plan_says_that_the_cluster_ends_with_its_last_control_plane() {
 #[test]
 fn a_reboot_names_the_machine_that_is_about_to_need_reboot_and_is_not_held() {
     let mut case = Case::new(json!({"kind": "reboot", "rollingReboot": {"onlyRequired": true}}))
-        .with_staged_change();
+        .with_pending_change();
     let conditions = &mut case.facts.machines[1]
         .status
         .get_or_insert_default()
@@ -971,7 +1066,7 @@ fn a_reboot_names_the_machine_that_is_about_to_need_reboot_and_is_not_held() {
     }
     let plan = texts(&case.in_the_plan()).join("\n");
     assert!(
-        plan.contains("b: a change may be about to be staged"),
+        plan.contains("b: a change may be about to require a reboot"),
         "{plan}"
     );
     assert!(!case.reconcile());
