@@ -17,6 +17,7 @@ use ichor_core::config::consequences::{old_node, warning};
 use ichor_core::config::lifetime::Lifetime;
 use ichor_core::config::untried::ADVICE;
 use ichor_core::git::pruned;
+use ichor_core::last_change::pending_hash;
 use ichor_core::talos::readyz::silence_warning;
 use ichor_crds::conditions::READY;
 use ichor_crds::{Acceptance, RiskyChange, TalosCluster, TalosMachine};
@@ -62,8 +63,11 @@ impl Pending {
                 .flat_map(|status| &status.awaiting_acceptance)
                 .collect();
             // A machine that has not converged may still need any of the accepted entries, and its
-            // status does not say which. Keep them all.
-            if awaiting_acceptance.is_empty() && !is_converged(machine) {
+            // status does not say which. Keep them all. A pending change needs its entries until the
+            // reboot, also while the status offers only `stage` or `tryAgain` [send-with-reboot].
+            if pending_hash(machine).is_some()
+                || (awaiting_acceptance.is_empty() && !is_converged(machine))
+            {
                 accept.extend(accepted.iter().cloned());
             }
             for change in awaiting_acceptance {
@@ -113,6 +117,21 @@ impl Pending {
             self.accept.remove(&change.acceptance());
         }
         self
+    }
+
+    /// Leaves out an offer of `stage` if other changes wait, too. That entry lifts the protection from
+    /// a power cut, so nobody should get it by accepting something else.
+    #[must_use]
+    pub fn without_stage_among_others(self) -> Self {
+        if self
+            .changes
+            .keys()
+            .all(|change| change.setting == Acceptance::STAGE)
+        {
+            self
+        } else {
+            self.without_setting(Acceptance::STAGE)
+        }
     }
 
     /// Proposes to add only `entry` to `spec.accept`, whatever changes the machines are waiting
@@ -181,6 +200,9 @@ pub fn describe(change: &RiskyChange) -> DiffLine {
                 "{setting}: the change that has failed is sent again, also to other machines ({value})"
             )
         }
+        Acceptance::STAGE => format!(
+            "{setting}: change {value} is saved on all machines that wait for it, and any boot activates it. If it is bad, a power cut breaks them all"
+        ),
         Acceptance::PRUNED => format!(
             "{setting}: the machines lose the settings of all patches and TalosStorages that are gone since {value}"
         ),
@@ -366,6 +388,34 @@ mod tests {
             assert!(text.ends_with(want), "{text}");
         }
         assert_eq!(volume_warning(&nodes, Ok(Impact::default())), None);
+    }
+
+    #[test]
+    fn a_pending_change_keeps_its_entries_and_stage_is_only_accepted_alone() {
+        let cluster = json!({"metadata": {}, "spec": {
+            "endpoint": "", "talosVersion": "", "kubernetesVersion": "", "secretsBundleRef": {"name": "keys"}, "kubernetesAccess": "self",
+            "accept": [{"setting": "withoutTry", "value": "1"}],
+        }});
+        let cluster: TalosCluster = serde_json::from_value(cluster).expect("a cluster");
+        for (offers, want) in [
+            ("stage", "stage withoutTry"),
+            ("tryAgain", "tryAgain withoutTry"),
+            ("stage cni", "cni withoutTry"),
+        ] {
+            let offering = |setting| {
+                let status = json!({"reboot": {"configHash": "a"}, "awaitingAcceptance": [{"setting": setting, "value": "2"}]});
+                machine(setting, &status)
+            };
+            let machines: Vec<_> = offers.split(' ').map(offering).collect();
+            let pending = Pending::of(&cluster, &machines).without_stage_among_others();
+            let settings: Vec<_> = pending
+                .accept
+                .iter()
+                .map(|entry| entry.setting.as_str())
+                .collect();
+            assert_eq!(settings.join(" "), want);
+            assert_eq!((pending.changes.len(), pending.dropped.len()), (1, 0));
+        }
     }
 
     #[test]

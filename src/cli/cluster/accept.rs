@@ -53,6 +53,7 @@ pub async fn accept(args: &AcceptArgs) -> anyhow::Result<Outcome> {
             "no machine waits for {setting:?}. To see the other changes, run the command with --print instead of --only"
         );
     }
+    pending = pending.without_stage_among_others();
     let untested_talos_entry = args.untested_talos.as_ref();
     if let Some(entry) = untested_talos_entry {
         pending = Pending::single_entry(&cluster, entry);

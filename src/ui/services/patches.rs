@@ -124,6 +124,7 @@ impl api::PatchService for Ui {
             Some(false) => pending.without_setting(Acceptance::TRY_AGAIN),
             None => pending,
         };
+        let pending = pending.without_stage_among_others();
         let (danger, action) = if request.try_again == Some(true) {
             (
                 "If the change is the cause, this breaks more machines",
