@@ -5,7 +5,7 @@ use super::skew::{Product, Running};
 use crate::MachineExt as _;
 use crate::common::version::{Minor, is_older};
 use crate::config::patch_text::contract_of;
-use crate::last_change::reboot_record;
+use crate::last_change::{has_deliverable_change, staged_hash};
 use ichor_crds::{MachineRole, SettingsRecord, TalosClusterSpec, TalosMachine, UpgradePolicy};
 
 /// Each minor release of etcd, with the first release of Talos that ships it. The source is
@@ -85,9 +85,11 @@ impl Downgrade<'_> {
         }
         reasons.extend(kubernetes_refusal(machine, target));
         reasons.extend(configuration_refusal(machine, target));
-        if reboot_record(machine).is_some() {
-            let staged = "has another configuration for its next boot: reboot it first, or revert that change";
-            reasons.push(staged.to_owned());
+        // Only the running configuration is checked above. A blocked change does not get in the way,
+        // because the checks run again if it is staged after all.
+        if has_deliverable_change(machine) || staged_hash(machine).is_some() {
+            let text = "would get another configuration for its next boot: reboot it first, or revert that change";
+            reasons.push(text.to_owned());
         }
         if machine.is_control_plane() {
             reasons.extend(self.worker_refusal(target));
@@ -213,7 +215,9 @@ mod tests {
             ("worker", [14, 13], json!({"kubernetesVersion": null}), none(), none(), "has not reported its version of Kubernetes"),
             ("worker", [14, 13], json!({"kubernetesVersion": "v1.37.0"}), none(), none(), "runs Kubernetes v1.37, but Talos v1.13 supports only"),
             ("controlplane", [14, 13], json!({"talosVersion": null}), none(), none(), "has not reported its version of Talos"),
-            ("worker", [14, 13], json!({"reboot": {}}), none(), none(), "another configuration for its next boot"),
+            ("worker", [14, 13], json!({"reboot": {"configHash": "a"}}), none(), none(), "another configuration for its next boot"),
+            ("worker", [14, 13], json!({"staged": {"configHash": "a", "state": "Saved"}}), none(), none(), "another configuration for its next boot"),
+            ("worker", [14, 13], json!({"reboot": {"configHash": "a", "blockedBy": "why"}}), none(), none(), ""),
             ("worker", [14, 13], none(), json!({"versionContract": "v1.14"}), none(), "cannot read contract v1.14"),
             ("worker", [14, 13], none(), automatic("v1.14.0"), none(), "first set spec.talosVersion of the TalosCluster to v1.13.5"),
             ("worker", [14, 13], none(), automatic("v1.13.9"), none(), "would upgrade the machines again"),

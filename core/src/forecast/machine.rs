@@ -196,9 +196,9 @@ impl<'a> Commit<'a> {
         let edit = Edit {
             objects: [&before, &after],
             configs: [&current, &next],
-            staged: old_machine
+            pending: old_machine
                 .condition(NEEDS_REBOOT)
-                .map(|staged| staged.message.as_str()),
+                .map(|pending| pending.message.as_str()),
         };
         change.settings =
             self.origins

@@ -36,8 +36,8 @@ pub struct Edit<'a> {
     pub objects: [&'a Objects; 2],
     /// The rendered configuration before and after the edit.
     pub configs: [&'a Config; 2],
-    /// Why an earlier change needs a reboot, if the machine has staged one.
-    pub staged: Option<&'a str>,
+    /// Why an earlier change needs a reboot, if the machine has a pending one.
+    pub pending: Option<&'a str>,
 }
 
 impl Predictor {
@@ -135,8 +135,8 @@ impl Predictor {
             }
         }
         // The controller compares with the running configuration, so its update also contains the
-        // staged change, and therefore needs a reboot.
-        if edit.staged.is_some()
+        // pending change, and therefore needs a reboot.
+        if edit.pending.is_some()
             && let Some(first) = update.differences.first_mut()
         {
             first.effect = first.effect.max(Effect::Reboot);
@@ -166,10 +166,10 @@ impl Predictor {
         let has_other_hold = holds.iter().any(|hold| hold.awaits.is_empty());
         let delivery = if !unaccepted.is_empty() || has_other_hold {
             Delivery::Held
-        } else if effect == Effect::Immediate && edit.staged.is_none() {
+        } else if effect == Effect::Immediate && edit.pending.is_none() {
             Delivery::AtOnce
         } else {
-            Delivery::Staged
+            Delivery::WithReboot
         };
         add_holds(change, holds);
         change.reboot = match effect {
@@ -196,7 +196,7 @@ impl Predictor {
     ) -> Vec<String> {
         let order = timing::order_note(upgrades, delivery, edit.configs, differences);
         let reboot_wait = match effect(differences) {
-            Effect::Immediate => edit.staged.map(|why| {
+            Effect::Immediate => edit.pending.map(|why| {
                 format!(
                     "it needs no reboot itself, but waits for the next one{}, because {why}",
                     self.reboot_window()

@@ -136,7 +136,7 @@ pub(super) fn notes(
         .collect()
 }
 
-/// Names the settings that are staged only because others need a reboot.
+/// Names the settings that are pending only because others need a reboot.
 pub(super) fn waiting_for_reboot_note(differences: &[Difference]) -> Option<String> {
     let with_effect = |effect: Effect| -> BTreeSet<String> {
         differences
@@ -159,8 +159,8 @@ pub(super) fn waiting_for_reboot_note(differences: &[Difference]) -> Option<Stri
 pub(super) enum Delivery {
     /// The settings are applied without a reboot.
     AtOnce,
-    /// The settings take effect at the next reboot.
-    Staged,
+    /// The settings take effect when Ichor next reboots the machine.
+    WithReboot,
     /// The settings wait until a hold ends.
     Held,
 }
@@ -196,8 +196,8 @@ pub(super) fn order_note(
     }
     let order = match delivery {
         Delivery::AtOnce => "the settings arrive at once, before the upgrade",
-        Delivery::Staged => {
-            "the settings take effect at the next reboot, which may come before the upgrade"
+        Delivery::WithReboot => {
+            "the settings take effect with the next reboot by Ichor, which may come before the upgrade"
         }
         Delivery::Held => "the settings arrive when their hold ends, before or after the upgrade",
     };

@@ -68,7 +68,7 @@ pub struct Inventory {
     /// The names of the approved machines, by cluster.
     members: BTreeMap<String, BTreeSet<String>>,
     /// The names of the machines that are about to stage a change.
-    about_to_stage: BTreeSet<String>,
+    about_to_need_reboot: BTreeSet<String>,
     /// What each operation does to machines, by the name of the operation.
     pub(super) activities: BTreeMap<String, Activities>,
     /// The items of all objects except clusters, machines and storages, by kind and name.
@@ -100,7 +100,7 @@ impl Inventory {
             clusters: BTreeMap::new(),
             machines: BTreeMap::new(),
             members: BTreeMap::new(),
-            about_to_stage: BTreeSet::new(),
+            about_to_need_reboot: BTreeSet::new(),
             activities: BTreeMap::new(),
             others: BTreeMap::new(),
             storages: BTreeMap::new(),
@@ -135,7 +135,7 @@ impl Inventory {
                         .insert(name.clone());
                 }
                 if machine.is_about_to_need_reboot {
-                    self.about_to_stage.insert(name.clone());
+                    self.about_to_need_reboot.insert(name.clone());
                 }
                 self.machines.insert(name, machine);
             }
@@ -182,7 +182,7 @@ impl Inventory {
                 self.orphans.remove(name);
             }
             MACHINE => {
-                self.about_to_stage.remove(name);
+                self.about_to_need_reboot.remove(name);
                 if let Some(machine) = self.machines.remove(name)
                     && let Some(members) = self.members.get_mut(&machine.cluster)
                 {
@@ -330,7 +330,7 @@ impl Inventory {
     fn assess(&self, name: &str, machine: &MachineDigest, now: Timestamp) -> Assessment {
         let own = machine.assess(name, self.activities.values(), now);
         if own.reason == REBOOT_REQUIRED
-            && let Some(wait) = self.awaited_staging(machine)
+            && let Some(wait) = self.awaited_changes(machine)
         {
             return wait;
         }
@@ -362,12 +362,12 @@ impl Inventory {
         })
     }
 
-    /// Returns the state of a staged machine while others are about to stage a change, too. A
-    /// reboot would leave them out, so the only control plane might boot the change first
+    /// Returns the state of a machine with a pending change while others are about to report one, too.
+    /// A reboot would leave them out, so the only control plane might boot the change first
     /// [order-by-harm].
-    fn awaited_staging(&self, machine: &MachineDigest) -> Option<Assessment> {
+    fn awaited_changes(&self, machine: &MachineDigest) -> Option<Assessment> {
         let others: Vec<String> = self
-            .about_to_stage
+            .about_to_need_reboot
             .iter()
             .filter_map(|name| self.machines.get(name))
             .filter(|other| other.cluster == machine.cluster)
@@ -377,7 +377,7 @@ impl Inventory {
             return None;
         }
         let text = format!(
-            "its change is staged. Wait with the reboot until these machines have got their changes: {}",
+            "its change is pending. Wait with the reboot until these machines have reported their changes: {}",
             listed(&others)
         );
         Some(Assessment::new(Level::InProgress, CHANGE_PENDING, text))

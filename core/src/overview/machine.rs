@@ -120,7 +120,7 @@ pub struct MachineDigest {
     pub(super) warnings: Vec<Warning>,
     /// A warning that the machine will boot its staged configuration when it is powered on. `None`
     /// if nothing is staged.
-    staged: Option<&'static str>,
+    pub(super) staged: Option<&'static str>,
     /// The state according to the machine's status alone. It applies if no operation explains it,
     /// and `deadline` has passed.
     own: Assessment,
@@ -133,13 +133,13 @@ pub struct MachineDigest {
     pub(super) failed_patches: Vec<String>,
     /// The message of the condition `ChangeFailed`.
     pub(super) verdict: Option<String>,
-    /// Whether the machine has staged a change that has failed on another machine.
+    /// Whether the machine still has a failed change that an earlier release of Ichor has staged.
     pub(super) is_unsafe_to_reboot: bool,
     pub(super) is_about_to_need_reboot: bool,
     /// Whether the machine is a control plane that may have been destroyed.
     pub(super) is_lost_control_plane: bool,
-    /// Whether the machine is not healthy, and has staged a change, such as a revert, for which a
-    /// person must reboot it.
+    /// Whether the machine is not healthy, and has a pending or staged change, such as a revert, for
+    /// which a person must reboot it.
     pub(super) awaits_repair_by_reboot: bool,
     pub(super) awaits: Awaits,
     /// Whether `tryAgain` in `spec.accept` would send a failed change to the machine.
@@ -503,6 +503,8 @@ fn cause_without_remedy(machine: &TalosMachine, why: &str) -> Option<String> {
         {
             None
         }
+        // Ichor cannot reboot the machine. The message says why, and when `stage` helps.
+        reason::REBOOT_REQUIRED if what_change_awaits(machine) == Awaits::Acceptance => None,
         reason::REBOOT_REQUIRED | reason::OUTSIDE_WINDOW => {
             Some(machine.condition(NEEDS_REBOOT)?.message.clone())
         }

@@ -268,7 +268,7 @@ fn compare(
         &concealed_from_reader(specs),
     );
     let is_immediate = !shown.is_empty() && effect(&shown) == Effect::Immediate;
-    let staged = if is_immediate {
+    let pending = if is_immediate {
         awaited_reboot(before, &old)
     } else {
         None
@@ -276,7 +276,7 @@ fn compare(
     let edit = Edit {
         objects: [before, after],
         configs: [&old, &new],
-        staged: staged.as_deref(),
+        pending: pending.as_deref(),
     };
     let change = predictor.preview(&edit, &secrets);
     let mut warnings = verdict.notes();
@@ -314,8 +314,8 @@ fn compare(
 
 /// Says why a machine needs a reboot for what is stored. Its status does not know of a patch that was created seconds ago.
 fn awaited_reboot(stored: &Objects, rendered: &Config) -> Option<String> {
-    if let Some(staged) = stored.machine.condition(NEEDS_REBOOT) {
-        return Some(staged.message.clone());
+    if let Some(pending) = stored.machine.condition(NEEDS_REBOOT) {
+        return Some(pending.message.clone());
     }
     if !stored.cluster.is_managed() || stored.machine.status.as_ref()?.node_name.is_none() {
         return None;

@@ -5,9 +5,10 @@ use crate::actions::api::conditions::if_true;
 use crate::actions::machine::inspection::role_name;
 use crate::actions::text::rows::{self, list, row, visible};
 use ichor_core::config::image::Schematic;
+use ichor_core::last_change::{reboot_record, staged_record};
 use ichor_core::overview::{Inventory, Level, Step, cause_log, sentences};
 use ichor_crds::conditions::{VERSIONS_DIFFER, machine::UNHEALTHY};
-use ichor_crds::{Approval, BootImage, MachineRole, TalosMachine};
+use ichor_crds::{Approval, BootImage, MachineRole, StageState, TalosMachine};
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
 
@@ -28,6 +29,7 @@ pub fn machine_view(machine: &TalosMachine, inventory: &Inventory, now: Timestam
         inventory.outage_step(&name),
     ));
     rows.extend(other_conditions(conditions, assessment));
+    rows.extend(change_row(machine));
     rows.extend(
         inventory
             .node_warning(&name)
@@ -35,6 +37,24 @@ pub fn machine_view(machine: &TalosMachine, inventory: &Inventory, now: Timestam
     );
     let next = next(machine, inventory, now, None);
     View { rows, next }
+}
+
+/// Names the change that waits for a reboot by its ID, which is the value of the acceptance `stage`.
+fn change_row(machine: &TalosMachine) -> Option<rows::Row> {
+    let pending = reboot_record(machine)?;
+    let id = pending.change.as_ref()?;
+    let is_staged = staged_record(machine).is_some_and(|staged| {
+        staged.state == StageState::Saved
+            && pending.config_hash.as_ref() == Some(&staged.config_hash)
+    });
+    let (label, effect) = if is_staged {
+        ("staged", "any boot activates it")
+    } else if pending.blocked_by.is_some() {
+        ("pending", "it is blocked, so no reboot activates it")
+    } else {
+        ("pending", "only a reboot by Ichor activates it")
+    };
+    Some(rows::paragraph(label, &format!("change {id}; {effect}")))
 }
 
 /// Returns what to do about a machine whose vitals were read. Its logs can then be read, too. `failing` is the step for a service that fails.
@@ -225,6 +245,43 @@ mod tests {
 
     fn view(machine: &TalosMachine) -> View {
         machine_view(machine, &inventory_with_only(machine), Timestamp::MAX)
+    }
+
+    #[test]
+    fn a_change_is_shown_with_its_id_and_with_what_activates_it() {
+        let stage = |hash, state| json!({"configHash": hash, "state": state});
+        for (blocker, staged, label, effect) in [
+            (
+                None,
+                Value::Null,
+                "pending",
+                "only a reboot by Ichor activates it",
+            ),
+            (
+                Some("why"),
+                Value::Null,
+                "pending",
+                "it is blocked, so no reboot activates it",
+            ),
+            (None, stage("a", "Saved"), "staged", "any boot activates it"),
+            (
+                None,
+                stage("a", "Withdrawing"),
+                "pending",
+                "only a reboot by Ichor activates it",
+            ),
+            (
+                None,
+                stage("b", "Saved"),
+                "pending",
+                "only a reboot by Ichor activates it",
+            ),
+        ] {
+            let status = json!({"reboot": {"configHash": "a", "change": "c1", "blockedBy": blocker}, "staged": staged});
+            let row = change_row(&machine("Approved", &status)).expect("a row");
+            let text = rows::Values::Text(format!("change c1; {effect}"));
+            assert_eq!((row.label, row.values), (label, text));
+        }
     }
 
     #[test]

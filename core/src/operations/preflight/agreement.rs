@@ -49,8 +49,8 @@ pub fn consent_of_script(facts: &Facts<'_>, findings: &[Finding]) -> ConsentEntr
     entries
 }
 
-/// Checks that an entry of `spec.accept` can match a finding of an operation. `tryAgain` is for
-/// changes, and also for the reboot into a change that has failed elsewhere.
+/// Checks that an entry of `spec.accept` can match a finding of an operation. `tryAgain` matches
+/// none, and stays valid because operations for earlier releases may have it.
 pub fn check_accepted_setting(entry: &Acceptance) -> Result<(), &'static str> {
     if entry.is_for_operations() || entry.setting == Acceptance::TRY_AGAIN {
         return Ok(());

@@ -5,7 +5,7 @@ use crate::operations::Class;
 use crate::operations::steps::{ADVICE_IF_MACHINE_STAYS_DOWN, ADVICE_IF_TALOS_HANGS};
 use crate::overview::inventory::{MACHINE, OPERATION};
 use crate::overview::machine::{
-    AWAITS_APPROVAL, Awaits, CONTROL_PLANE_OFF, UNREACHABLE, UNREPORTED,
+    AWAITS_APPROVAL, Awaits, CONTROL_PLANE_OFF, Etcd, UNREACHABLE, UNREPORTED,
 };
 use crate::overview::warnings::Warning;
 use crate::overview::{
@@ -22,6 +22,7 @@ const POWER_ON: &str = "If the machine is off, for example after a shutdown, pow
 const FOLLOW_MACHINE: &str =
     "If the machine only has a new address or UUID, follow the advice in the message";
 const REPAIR_FIREWALL: &str = "If there is no other machine, repair the firewall with talosctl (docs/guides/own-cluster-down.md)";
+const RESTART_BY_HAND: &str = "Ichor reboots no control plane while another member of etcd is unhealthy. Only if the staged change is the repair, restart the machine with talosctl or its power button";
 
 impl Inventory {
     /// Returns the steps for a machine.
@@ -133,6 +134,15 @@ impl Inventory {
             _ if needs_person && machine.awaits == Awaits::Acceptance => {
                 return self.acceptance_row(cluster);
             }
+            reason::REBOOT_REQUIRED if self.is_staged_beside_sick_member(name, machine) => {
+                Step::say(RESTART_BY_HAND)
+            }
+            reason::UNHEALTHY
+                if machine.awaits_repair_by_reboot
+                    && self.is_staged_beside_sick_member(name, machine) =>
+            {
+                Step::say(RESTART_BY_HAND)
+            }
             // A separate cause is set only if a plain reboot is the remedy. Otherwise a reboot may
             // be wrong, and the message explains why.
             reason::REBOOT_REQUIRED if state.cause.is_some() => {
@@ -143,7 +153,7 @@ impl Inventory {
             reason::UNHEALTHY if machine.awaits_repair_by_reboot => {
                 let reboot = Step::ichor("To reboot", format!("machine reboot {words}"));
                 return vec![
-                    Step::say("Its staged change takes effect only when you reboot it"),
+                    Step::say("Its change takes effect only when you reboot it"),
                     self.unless_blocked(cluster, Class::Direct, reboot),
                 ];
             }
@@ -170,6 +180,19 @@ impl Inventory {
             _ => return Vec::new(),
         };
         vec![step]
+    }
+
+    /// Whether a control plane has a staged change, and another member of etcd does not work. A reboot
+    /// by Ichor would wait for that member.
+    fn is_staged_beside_sick_member(&self, name: &str, machine: &MachineDigest) -> bool {
+        machine.is_control_plane
+            && machine.staged.is_some()
+            && self.members(&machine.cluster).any(|(other_name, other)| {
+                other_name != name
+                    && other.is_control_plane
+                    && other.node.is_some()
+                    && other.etcd != Etcd::HasLeader
+            })
     }
 
     /// Returns the step for a ready machine that may differ from the specs.

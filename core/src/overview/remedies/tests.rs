@@ -135,13 +135,13 @@ fn the_revert_of_a_failed_patch_comes_before_another_try() {
 
 #[test]
 fn no_reboot_is_advised_while_an_operation_does_it_or_would_refuse_it() {
-    let staged = with(
+    let pending = with(
         machine("a", "RebootRequired"),
         &[condition("NeedsReboot", "True", "NeedsReboot", "")],
     );
     let rolling = json!({"kind": "reboot", "rollingReboot": {"onlyRequired": true}});
     let entry = |name: &str, phase: &str, boot: &str| json!({"phase": "InProgress", "machines": [{"name": name, "phase": phase, "bootID": boot, "completedAt": now()}]});
-    let calm = inventory(cluster(), std::slice::from_ref(&staged));
+    let calm = inventory(cluster(), std::slice::from_ref(&pending));
     assert_eq!(
         status(&calm)[0].1,
         "To reboot: ichor cluster reboot prod --required"
@@ -162,7 +162,7 @@ fn no_reboot_is_advised_while_an_operation_does_it_or_would_refuse_it() {
             Level::InProgress,
             "",
         ),
-        // It has staged another change since its reboot.
+        // It has got another pending change since its reboot.
         (
             &rolling,
             entry("a", "Completed", "boot-0"),
@@ -661,7 +661,7 @@ fn no_reboot_is_advised_while_another_machine_is_about_to_need_reboot() {
         condition("NeedsReboot", "True", "NeedsReboot", ""),
         condition("Healthy", "True", "Healthy", ""),
     ];
-    let staged = with(machine("a", "RebootRequired"), &needs_reboot);
+    let pending = with(machine("a", "RebootRequired"), &needs_reboot);
     let waiting = |reason| with(machine("b", reason), &needs_reboot);
     let mut settling = waiting("ClusterTransitioning");
     settling["status"]["trial"] = json!({"change": "1"});
@@ -675,8 +675,35 @@ fn no_reboot_is_advised_while_another_machine_is_about_to_need_reboot() {
         (waiting("ClusterTransitioning"), true),
         (machine("b", "ChangePending"), true),
     ] {
-        let all = inventory(cluster(), &[staged.clone(), other.clone()]);
+        let all = inventory(cluster(), &[pending.clone(), other.clone()]);
         let advice = sentences(&all.machine_steps("a", now()), "ichor-system");
         assert_eq!(advice.contains("--required"), is_advised, "{other}");
+    }
+}
+
+#[test]
+fn beside_a_sick_member_the_advice_is_to_stage_the_repair_and_to_restart_by_hand() {
+    let offer = json!([{"setting": "stage", "value": "1"}]);
+    let stage = json!({"configHash": "a", "state": "Saved", "purpose": "Accepted"});
+    for (field, value, other_reason, want) in [
+        (
+            "awaitingAcceptance",
+            &offer,
+            "NotRunning",
+            "cluster accept prod",
+        ),
+        ("staged", &stage, "NotRunning", "its power button"),
+        ("staged", &stage, "Converged", "--required"),
+    ] {
+        let mut own = with(
+            machine("a", "RebootRequired"),
+            &[condition("NeedsReboot", "True", "NeedsReboot", "")],
+        );
+        own["status"][field] = value.clone();
+        let all = inventory(cluster(), &[own, machine("b", other_reason)]);
+        let advice = sentences(&all.machine_steps("a", now()), "ichor-system");
+        assert!(advice.contains(want), "{advice}");
+        let shows_whole_message = all.machine("a", now()).cause.is_none();
+        assert_eq!(shows_whole_message, *value == offer, "{field}");
     }
 }
