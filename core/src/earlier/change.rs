@@ -63,8 +63,8 @@ pub(crate) fn may_have_inherited_change(machine: &TalosMachine) -> bool {
         .is_some_and(|status| status.inherited.change == Some(true))
 }
 
-/// Ends [`may_have_inherited_change`] once the status has no record of a change. Staging or trying
-/// another change ends it, too.
+/// Ends [`may_have_inherited_change`] once the status has no record of a change. Another pending
+/// or tried change ends it, too.
 pub(crate) fn forget_ended_change(status: &mut TalosMachineStatus) {
     if !status.has_open_change() {
         status.inherited.change = None;

@@ -10,7 +10,7 @@ use super::{confirmation, delivery};
 use crate::Next;
 use crate::common::time::truncate_to_seconds;
 use crate::config::configuration::{Rendered, Update};
-use crate::last_change::staged_hash;
+use crate::last_change::{pending_hash, staged_hash};
 use crate::machines::change::reboot::{is_published, publish, unpublish};
 use crate::machines::change::record::record_update;
 use crate::machines::change::send::Mode;
@@ -377,6 +377,9 @@ fn pending(
         awaited_reboot_hold(facts, update, purpose, settings),
     );
     let mut report = report(facts, Some(&hold), health.is_none(), settings);
+    if pending_hash(&facts.machine) != Some(update.rendered.hash()) {
+        report.status.inherited.change = None;
+    }
     publish(&mut report.status, facts, update, None);
     report.status.reboot.get_or_insert_default().automatic =
         is_automatic(facts, settings).then_some(true);

@@ -26,7 +26,7 @@ pub enum Event {
     PowerCut,
     /// A person asks Ichor to reboot a machine.
     RebootByIchor(usize),
-    /// The same, and no time passes until the machine has booted.
+    /// The same, but no time passes until the machine has booted, and the person then deletes the operation.
     Deliver(usize),
     /// A person asks for a rolling reboot, perhaps only of the machines that require one.
     RollingReboot(bool),

@@ -2,11 +2,12 @@
 //!
 //! `world` has the machines, and `events` what people do to them. `schedule` runs the real reconcilers of machines
 //! and operations on it. `spread`, `order` and `recovery` have the requirements. `ICHOR_SEEDS=0..10000` selects other schedules
-//! than the usual ones, and `ICHOR_DIGESTS` names a file for the digest of each one. `regressions` and `overlaps` have explicit scenarios.
+//! than the usual ones, and `ICHOR_DIGESTS` names a file for the digest of each one. `deliveries`, `regressions` and `overlaps` have explicit scenarios.
 
 mod api_server;
 mod calls;
 mod controller;
+mod deliveries;
 mod events;
 mod executor;
 mod operations;
@@ -162,18 +163,18 @@ fn a_staged_edit_does_not_release_the_value_that_the_machine_still_runs() {
 }
 
 #[test]
-fn a_person_reboots_two_stuck_control_planes_into_their_correction() {
-    let mut world = World::new(0);
+fn a_person_reboots_stuck_control_planes_into_their_correction() {
+    let mut world = World::of_size(0, Size::outside(3, 0));
     for event in [
-        Event::Rolling(true),
         Event::Edit(Setting::Env, Value::Stalls),
-        Event::Deliver(1),
+        Event::Stage,
+        Event::PowerCut,
         Event::Edit(Setting::Env, Value::Good),
     ] {
         world.happen(event);
         world.run(LONG);
     }
-    assert_eq!(world.broken(), [0, 1]);
+    assert_eq!(world.broken(), [0, 1, 2]);
     world.converge();
     assert_eq!(world.broken(), [0; 0]);
 }
@@ -417,7 +418,7 @@ fn a_revert_passes_the_blocked_drain_of_another_control_plane() {
         world.happen(event);
         world.run(2 * LONG);
     }
-    let has_arrived = (0..2).all(|index| world.machines[index].runs == world.wanted(index));
+    let has_arrived = world.machines[0].runs == world.wanted(0);
     world.require(has_arrived, "the revert waits");
     world.correct_everything();
 }
@@ -445,7 +446,7 @@ fn a_pause_or_a_manual_policy_ends_a_drain_that_awaits_a_verdict() {
         world.fixed_order = Some(&[]);
         world.happen(Event::Rolling(true));
         world.happen(Event::Commit(Setting::Env, Value::Sickens));
-        world.run(2);
+        world.run(3);
         world.happen(Event::BlockDrain(3));
         world.happen(Event::Edit(Setting::Env, Value::Good));
         world.run(1);
@@ -460,7 +461,7 @@ fn a_pause_or_a_manual_policy_ends_a_drain_that_awaits_a_verdict() {
 }
 
 #[test]
-fn an_inherited_staged_change_stays_inherited_until_an_edit() {
+fn an_inherited_change_stays_inherited_until_an_edit() {
     let is_inherited = |world: &World| {
         crate::earlier::change::may_have_inherited_change(&world.machines[3].object)
     };

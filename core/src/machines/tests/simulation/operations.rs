@@ -59,12 +59,14 @@ impl World {
     /// Returns whether the machine has booted.
     pub fn reboot_at_once(&mut self, index: usize) -> bool {
         let boot = self.machines[index].boot;
-        self.start_reboot(index)
+        let has_booted = self.start_reboot(index)
             && (0..10).any(|_| {
                 self.work(vec![Work::Machine(index)]);
                 self.work(vec![Work::Operations]);
                 self.machines[index].boot != boot
-            })
+            });
+        self.cancel(|operation| operation.spec.node.is_some());
+        has_booted
     }
 
     pub fn start_rolling_reboot(&mut self, only_required: bool) -> bool {

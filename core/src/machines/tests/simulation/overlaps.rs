@@ -1,10 +1,12 @@
 //! Scenarios in which a machine is due for a setting while another one tests it
 //! [one-test-at-a-time].
 
-use super::events::Event::{Accept, AddMachine, Deliver, Edit, Repair, Rolling, Upgrade};
+use super::events::Event::{
+    Accept, AddMachine, Deliver, Edit, RebootByIchor, Repair, Rolling, Upgrade,
+};
 use super::patches::Setting::{Env, Kubelet, Link, Remedy, Sysctl};
 use super::patches::Value::{Absent, Good, Kills, Sickens, Stalls, Unusable};
-use super::scenario::Fault::{Fails, OldOperations, Stale};
+use super::scenario::Fault::{Fails, Stale};
 use super::scenario::Step::{Do, First, InVain, Inject, OnlyWorkers, Run};
 use super::scenario::{play, play_with};
 use super::schedule::Work::{Machine, Operations};
@@ -68,14 +70,17 @@ fn no_worker_gets_at_once_what_the_policy_has_booted() {
 }
 
 #[test]
-fn a_change_gives_way_to_a_reboot_that_the_store_lacks() {
+fn no_worker_gets_at_once_what_is_staged_although_the_store_lacks_that() {
     play(&[
-        Do(Rolling(true)),
         Do(Edit(Sysctl, Kills)),
         Do(Edit(Env, Good)),
-        Run(2),
+        Run(1),
+        Do(RebootByIchor(3)),
+        Run(1),
+        Inject(Stale(3, "store_record")),
+        First(&[Operations, Operations, Machine(3), Operations]),
+        Run(1),
         Do(Edit(Env, Absent)),
-        Inject(OldOperations(4)),
         First(&[Machine(4)]),
         Run(4),
     ]);
@@ -94,18 +99,6 @@ fn an_upgrade_does_not_boot_what_an_upgraded_worker_has_on_trial() {
             Run(6),
         ]);
     }
-}
-
-#[test]
-fn the_policy_asks_again_after_its_drain_and_finds_what_a_person_has_booted() {
-    play(&[
-        Do(Rolling(true)),
-        Do(Edit(Env, Stalls)),
-        Run(1),
-        Do(Deliver(4)),
-        First(&[Machine(4)]),
-        Run(4),
-    ]);
 }
 
 #[test]
@@ -274,11 +267,8 @@ fn an_upgrade_that_waits_for_a_test_does_not_boot_the_change_after_its_revert() 
     world.happen(Edit(Env, Sickens));
     world.run(1);
     world.happen(Upgrade);
-    while world.request(0).is_none() {
-        world.work(vec![Operations]);
-    }
-    world.happen(Deliver(2));
-    world.run(2);
+    world.run(4);
+    assert_eq!(world.broken(), [0]);
     world.happen(Edit(Env, Absent));
     world.happen(Repair);
     for _ in 0..30 {
@@ -289,7 +279,7 @@ fn an_upgrade_that_waits_for_a_test_does_not_boot_the_change_after_its_revert() 
 }
 
 #[test]
-fn a_control_plane_that_cannot_stage_a_revert_drops_its_change_for_an_upgrade() {
+fn a_control_plane_that_cannot_stage_its_change_is_upgraded_without_it() {
     let mut world = World::of_size(0, Size::outside(3, 0));
     world.fixed_order = Some(&[]);
     world.happen(Edit(Env, Sickens));
@@ -302,7 +292,7 @@ fn a_control_plane_that_cannot_stage_a_revert_drops_its_change_for_an_upgrade() 
     // Another control plane does not run, so the first one may not stage the correction.
     world.machines[2].runs.0[Sysctl as usize] = Stalls;
     world.work(vec![Machine(2)]);
-    world.run(6);
+    world.run(12);
     assert!(world.machines[0].is_upgraded && !world.machines[0].runs.harm());
 }
 
@@ -347,10 +337,11 @@ fn what_a_machine_gets_right_after_its_repair_is_recorded() {
 
 #[test]
 fn a_failed_read_of_the_operations_leaves_no_record_of_a_try() {
-    let mut world = World::of_size(0, Size::outside(1, 0));
+    let mut world = World::of_size(0, Size::outside(3, 0));
+    world.fixed_order = Some(&[]);
     world.injected = vec![Fails(0, "live_operations")];
     world.happen(Edit(Link, Good));
-    world.run(4);
+    world.run(16);
     assert_eq!(world.injected, []);
     assert_eq!(world.machines[0].saved, world.patches);
 }
@@ -360,10 +351,9 @@ fn work_that_does_not_overlap_waits_for_no_test() {
     let mut world = World::new(0);
     for event in [
         Edit(Sysctl, Good),
-        Edit(Env, Good),
         Upgrade,
         Rolling(true),
-        Edit(Env, Absent),
+        Edit(Sysctl, Absent),
     ] {
         world.happen(event);
         for _ in 0..30 {

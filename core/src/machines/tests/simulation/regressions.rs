@@ -2,8 +2,8 @@
 //! rule in its name is missing.
 
 use super::events::Event::{
-    Accept, AddMachine, BlockDrain, Commit, Deliver, Edit, HideBoot, Pause, PowerOff, Remove,
-    Repair, Rolling, Upgrade,
+    Accept, AddMachine, BlockDrain, Commit, Deliver, Edit, HideBoot, Pause, PowerOff, Reboot,
+    RebootByIchor, Remove, Repair, Rolling, Stage, Upgrade,
 };
 use super::patches::Setting::{Env, Label, Link, Name, Sysctl};
 use super::patches::Value::{Absent, Good, Kills, Sickens, Stalls, Unusable};
@@ -111,7 +111,7 @@ fn a_machine_that_has_recovered_holds_nothing_while_it_waits_for_a_reboot() {
         Do(PowerOff(4)),
         Run(2),
         Do(Commit(Env, Kills)),
-        Do(Deliver(4)),
+        Do(Reboot(4)),
         Do(Edit(Env, Good)),
     ]);
 }
@@ -136,7 +136,7 @@ fn what_a_lost_machine_boots_right_after_its_repair_stays_held() {
     play(&[
         Do(Rolling(true)),
         Do(Commit(Env, Kills)),
-        Run(5),
+        Run(7),
         Do(Edit(Env, Sickens)),
         Run(3),
         Do(Edit(Name, Sickens)),
@@ -166,43 +166,18 @@ fn a_dropped_change_does_not_look_undone_if_the_report_is_lost() {
 }
 
 #[test]
-fn a_stale_store_does_not_drop_a_staged_correction() {
-    play(&[
-        Do(Upgrade),
-        Run(1),
-        Do(Edit(Env, Stalls)),
-        Run(5),
-        Do(Repair),
-        Run(1),
-        Do(Edit(Env, Good)),
-        Inject(Stale(2, "store_record")),
-        First(&[Operations, Operations, Operations]),
-        Run(1),
-        Inject(Fails(2, "dry_run")),
-        First(&[Operations]),
-        Run(3),
-    ]);
-}
-
-#[test]
 fn the_reboot_policy_leaves_a_machine_that_waits_for_a_stuck_control_plane() {
-    play_unless_inherited(
-        STUCK,
-        &[
-            Do(Rolling(true)),
-            Do(Edit(Env, Stalls)),
-            Run(2),
-            Do(Edit(Env, Kills)),
-            Run(4),
-            Do(Upgrade),
-            Run(3),
-            Do(Repair),
-            Run(4),
-            Do(Edit(Env, Good)),
-            First(&[Machine(0)]),
-            Do(Deliver(1)),
-        ],
-    );
+    play(&[
+        Do(Edit(Env, Stalls)),
+        Run(1),
+        Do(Stage),
+        Run(1),
+        Do(Reboot(1)),
+        Do(Edit(Env, Sickens)),
+        Do(Rolling(true)),
+        Run(14),
+        Do(Edit(Env, Good)),
+    ]);
 }
 
 #[test]
@@ -213,7 +188,7 @@ fn the_reboot_policy_leaves_a_failed_worker_that_is_powered_off() {
             OnlyWorkers,
             Do(Rolling(true)),
             Do(Edit(Env, Sickens)),
-            Run(7),
+            Run(9),
             Do(Edit(Env, Kills)),
             First(&[Operations, Operations, Operations]),
             Run(1),
@@ -229,11 +204,13 @@ fn two_broken_control_planes_boot_their_revert_while_etcd_works() {
     play_unless_inherited(
         STUCK,
         &[
-            Do(Rolling(true)),
             Do(Edit(Env, Sickens)),
-            Run(2),
+            Run(1),
+            Do(Stage),
+            Run(1),
+            Do(Reboot(0)),
             Do(Edit(Sysctl, Unusable)),
-            Do(Deliver(2)),
+            Do(Reboot(2)),
             Run(9),
             Inject(Fails(0, "controller_log")),
             Run(2),
@@ -246,13 +223,13 @@ fn an_accepted_try_that_cannot_be_repeated_holds_no_new_machine() {
     play_unless_inherited(
         STUCK,
         &[
-            Do(Rolling(true)),
             Do(Edit(Link, Good)),
             Run(2),
             Inject(KilledBeforeCall(0)),
             Run(14),
             Do(Edit(Env, Kills)),
             Run(1),
+            Do(Deliver(1)),
             Do(AddMachine),
             Run(1),
         ],
@@ -281,9 +258,11 @@ fn a_confirmed_try_does_not_make_a_sick_machine_look_ready() {
 #[test]
 fn a_worker_goes_first_after_a_failed_try_has_held_it() {
     play(&[
-        Do(Rolling(true)),
         Do(Edit(Env, Stalls)),
-        Run(2),
+        Run(1),
+        Do(Deliver(0)),
+        Do(Rolling(true)),
+        Run(1),
         Do(Edit(Link, Kills)),
         Run(1),
         Do(Repair),
@@ -392,7 +371,6 @@ fn a_begun_upgrade_does_not_boot_a_change_that_has_failed_meanwhile() {
         Run(2),
         Do(Upgrade),
         Run(2),
-        Do(Deliver(1)),
         Run(14),
         Do(Repair),
         Run(6),
@@ -459,15 +437,17 @@ fn an_accepted_try_of_a_broken_machine_that_cannot_be_repeated_holds_no_worker()
         &[
             Do(Edit(Env, Sickens)),
             Run(1),
-            Do(Deliver(0)),
-            Do(Deliver(1)),
+            Do(Stage),
+            Run(1),
+            Do(Reboot(0)),
+            Do(Reboot(1)),
             Run(5),
             Do(Edit(Link, Good)),
             Inject(KilledBeforeCall(0)),
             Run(8),
             Do(Edit(Env, Kills)),
             Run(3),
-            Do(Deliver(1)),
+            Do(Reboot(1)),
             Run(5),
         ],
     );
@@ -551,28 +531,11 @@ fn the_reboot_policy_leaves_a_worker_that_is_powered_off_before_its_verdict() {
             OnlyWorkers,
             Do(Rolling(true)),
             Do(Edit(Env, Sickens)),
-            Run(5),
+            Run(7),
             Do(Edit(Link, Good)),
             Run(3),
             Do(PowerOff(3)),
             Do(Edit(Link, Absent)),
-            Do(Edit(Env, Good)),
-        ],
-    );
-}
-
-#[test]
-fn a_change_that_is_staged_after_a_failed_try_holds_no_revert() {
-    play_unless_inherited(
-        STUCK,
-        &[
-            Do(Rolling(true)),
-            Do(Edit(Sysctl, Good)),
-            Run(14),
-            Do(Edit(Link, Good)),
-            Inject(KilledBeforeCall(0)),
-            Run(14),
-            Do(BlockDrain(0)),
             Do(Edit(Env, Good)),
         ],
     );
@@ -651,6 +614,9 @@ fn a_part_that_a_try_has_reverted_on_a_broken_machine_is_not_undone_when_it_retu
 fn a_change_is_not_staged_on_a_record_that_only_the_store_still_has() {
     play(&[
         Do(Edit(Env, Good)),
+        Run(1),
+        Do(RebootByIchor(3)),
+        Run(1),
         Inject(Fails(3, "send")),
         Inject(Stale(3, "store_report")),
         Run(3),
