@@ -1,9 +1,11 @@
 //! Tests which changes wait for a person [accept-risky-changes] [keys-never-change].
 
-use super::upkeep::{ENV, SYSCTL, between, joined, member, objects, outcome, spec, upkeep};
+use super::upkeep::{
+    ENV, SYSCTL, at_delivery, between, joined, member, objects, outcome, reconciled, spec, upkeep,
+};
 use super::*;
 use crate::config::consequences::warning;
-use ichor_crds::{Acceptance, RebootRecord, RiskyChange};
+use ichor_crds::{Acceptance, RiskyChange};
 use ichor_machineconfig::{CONTRACTS, Patch};
 
 /// An edit of the objects.
@@ -207,14 +209,18 @@ fn a_risky_change_waits_until_exactly_its_values_are_accepted() {
         let mut facts = edited(contract, before, after);
         assert_eq!(awaited(&facts), want, "{contract}");
         if want.is_empty() {
-            assert_ne!(outcome(&facts).0, "report", "{contract}");
+            assert_ne!(outcome(&at_delivery(&facts)).0, "report", "{contract}");
             continue;
         }
         assert_eq!(outcome(&facts).1, reason::AWAITING_ACCEPTANCE);
         assert!(!needs_dry_run(&facts, &SETTINGS), "{contract} {want:?}");
         assert!(!format!("{:?}", reported(&facts)).contains("hunter2"));
         accept_all(&mut facts);
-        assert_ne!(outcome(&facts).0, "report", "{contract} {want:?}");
+        assert_ne!(
+            outcome(&at_delivery(&facts)).0,
+            "report",
+            "{contract} {want:?}"
+        );
         spec(&mut facts).accept[0].value.push('0');
         assert_eq!(awaited(&facts), want, "{contract}");
     }
@@ -247,7 +253,7 @@ fn one_entry_covers_exactly_what_cannot_be_tried_and_stored_entries_still_work()
             .accept
             .push(Acceptance::new(setting.as_str(), value));
     }
-    assert_eq!(outcome(&facts).0, "stage");
+    assert_eq!(outcome(&at_delivery(&facts)).0, "stage");
 }
 
 /// Returns the patch that a message advises.
@@ -316,20 +322,28 @@ fn a_new_host_name_names_the_old_node() {
 }
 
 #[test]
-fn drift_and_what_is_already_staged_need_no_acceptance() {
+fn drift_needs_no_acceptance() {
     let typo: Edit = |it| it.cluster.spec.endpoint = "https://10.5.0.7:6443".to_owned();
     let mut drifted = edited("v1.13", typo, NOTHING);
     let hash = drifted.rendered().map(|it| it.hash().to_owned());
-    let mut staged = drifted.clone();
-    let status = drifted.machine.status.get_or_insert_default();
-    status.applied_hash.clone_from(&hash);
+    drifted.machine.status.get_or_insert_default().applied_hash = hash;
     let corrected = ("apply", reason::DRIFT_CORRECTED.to_owned());
     assert_eq!(outcome(&drifted), corrected);
-    staged.machine.status.get_or_insert_default().reboot = Some(Box::new(RebootRecord {
-        config_hash: hash,
-        ..RebootRecord::default()
-    }));
-    assert_eq!(awaited(&staged), [""; 0]);
+}
+
+#[test]
+fn an_acceptance_is_needed_until_the_reboot() {
+    let untriable: Edit = |it| patch(it, &format!("{ENV}\n---\n{VIP_DOCUMENT}"));
+    let mut pending = edited("v1.13", NOTHING, untriable);
+    accept_all(&mut pending);
+    let staged = at_delivery(&pending);
+    for (mut facts, want) in [(pending, "report"), (staged, "withdraw")] {
+        facts.machine = reconciled(&facts);
+        assert_eq!(awaited(&facts), [""; 0]);
+        spec(&mut facts).accept.clear();
+        let asks = (want, reason::AWAITING_ACCEPTANCE.to_owned());
+        assert_eq!(outcome(&facts), asks);
+    }
 }
 
 /// A machine after a restore, whose status has only what was read from it.

@@ -1,7 +1,7 @@
 //! Tests which changes wait for an operation on another control plane, and the other way round [one-control-plane-at-a-time].
 
 use super::undone::sent;
-use super::upkeep::{ENV, SYSCTL, joined, member, outcome};
+use super::upkeep::{ENV, SYSCTL, at_delivery, joined, member, outcome};
 use super::*;
 use crate::Parsed;
 use crate::operations::acting::actor;
@@ -41,7 +41,11 @@ fn only_a_new_change_of_a_control_plane_in_service_waits() {
             member(joined("controlplane"), "", SYSCTL),
             "report",
         ),
-        ("staging", member(joined("controlplane"), "", ENV), "stage"),
+        (
+            "staging",
+            at_delivery(&member(joined("controlplane"), "", ENV)),
+            "stage",
+        ),
         ("a worker", member(joined("worker"), "", SYSCTL), "apply"),
         (
             "a revert",

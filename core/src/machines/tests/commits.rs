@@ -2,11 +2,15 @@
 #![allow(clippy::large_stack_arrays, reason = "the tables have whole facts")]
 
 use super::gate::{is_held, judged, lost};
+use super::staged::{accepted_stage, pending};
 use super::undone::{changed, undone};
-use super::upkeep::{ENV, SYSCTL, joined, member, objects, outcome, spec};
+use super::upkeep::{
+    ENV, SYSCTL, at_delivery, joined, member, objects, outcome, reconciled, request_delivery, spec,
+};
 use super::*;
 use crate::config::repeats;
 use crate::git::pruned;
+use crate::last_change::{has_deliverable_change, staged_hash};
 
 const LEFT: Duration = Duration::from_secs(3);
 
@@ -40,8 +44,11 @@ fn after_prune(mut facts: Facts, from_git: usize) -> Facts {
 fn nothing_is_sent_before_the_edits_end() {
     for (what, facts) in [
         ("a change", member(joined("worker"), "", SYSCTL)),
-        ("one for the next boot", member(joined("worker"), "", ENV)),
-        ("its revert", member(changed(ENV), "", "")),
+        (
+            "one for the next boot",
+            at_delivery(&member(joined("worker"), "", ENV)),
+        ),
+        ("its revert", accepted_stage("")),
         ("a first configuration", first()),
     ] {
         assert!(!matches!(plan(&facts), Plan::Report(_)), "{what}");
@@ -55,7 +62,8 @@ fn nothing_is_sent_before_the_edits_end() {
 fn an_unrelated_edit_changes_no_reason() {
     for facts in [
         member(joined("worker"), "", ""),
-        member(changed(ENV), "", ENV),
+        member(pending(), "", ENV),
+        at_delivery(&member(changed(ENV), "", ENV)),
         member(undone(SYSCTL), "", SYSCTL),
     ] {
         assert_eq!(outcome(&during_edits(facts.clone())), outcome(&facts));
@@ -67,6 +75,18 @@ fn the_rename_of_a_failed_patch_is_no_revert() {
     let without = member(undone(SYSCTL), "", "");
     assert!(is_held(&judged(during_edits(without.clone())), "", SYSCTL));
     assert!(!is_held(&judged(without), "", SYSCTL));
+}
+
+#[test]
+fn the_rename_of_a_pending_patch_is_no_revert() {
+    for machine in [pending(), changed(ENV)] {
+        let mut without = member(machine, "", "");
+        request_delivery(&mut without);
+        let waiting = reconciled(&during_edits(without.clone()));
+        assert!(has_deliverable_change(&waiting));
+        assert_eq!(staged_hash(&waiting), staged_hash(&without.machine));
+        assert!(!has_deliverable_change(&reconciled(&without)));
+    }
 }
 
 #[test]
@@ -89,6 +109,7 @@ fn a_pruned_folder_takes_nothing_away_but_a_failed_change() {
         ),
         ("that and more", member(lost(SYSCTL), &both, ""), true),
     ] {
+        let facts = at_delivery(&facts);
         let by_kubectl = plan(&after_prune(facts.clone(), 0));
         assert_eq!(
             matches!(by_kubectl, Plan::Report(_)),
@@ -100,6 +121,11 @@ fn a_pruned_folder_takes_nothing_away_but_a_failed_change() {
         if waits {
             spec(&mut facts).accept =
                 vec![reported(&facts).status.awaiting_acceptance[0].acceptance()];
+            // A machine that has just recovered must stay healthy before it stages a change.
+            if let Some(health) = &mut facts.machine.status.get_or_insert_default().health {
+                health.state = ichor_crds::HealthState::Healthy;
+                health.since.0 -= SETTINGS.settle;
+            }
             assert!(!matches!(plan(&facts), Plan::Report(_)), "{what}, accepted");
         }
     }

@@ -1,13 +1,15 @@
-//! Tests the decisions about the records of earlier releases. Upgrading Ichor changes no machine.
+//! Tests the decisions about the records of earlier releases. Upgrading Ichor changes no running configuration.
 
 use super::gate::{is_held, judged, lost, silent};
 use super::undone::changed;
-use super::upkeep::{ENV, SYSCTL, joined, member, objects, outcome, update};
+use super::upkeep::{ENV, SYSCTL, joined, member, objects, outcome, reconciled, spec, update};
 use super::*;
 use crate::config::configuration::hash;
 use crate::config::sections::fingerprint;
 use crate::earlier::tests::overwritten;
-use crate::last_change::ChangeState;
+use crate::last_change::{ChangeState, staged_record, unsafe_to_reboot};
+use crate::machines::change::claims::ClaimEnd;
+use ichor_crds::StageState;
 use ichor_crds::conditions::CHANGE_FAILED;
 use ichor_machineconfig::Config;
 use serde_json::Value;
@@ -34,6 +36,18 @@ fn with_reboot(is_draining: bool, is_accepted: bool) -> TalosMachine {
         "configHash": staged.hash(), "bootID": "boot-2", "recordedAt": time(true),
         "drainStartedAt": time(is_draining), "acceptedAt": time(is_accepted),
     }}))
+}
+
+/// Release 0.11.0 staged a change on all machines, and marked them if it failed on one.
+fn with_stage() -> TalosMachine {
+    let staged = update(&joined("worker"), "", ENV);
+    let warning = json!({"type": "UnsafeToReboot", "status": "True", "reason": "UnsafeToReboot", "message": "it has failed", "lastTransitionTime": now()});
+    with_status(json!({
+        "bootID": "boot-2",
+        "reboot": {"configHash": staged.rendered.hash(), "bootID": "boot-2", "change": staged.id()},
+        "unprovenChange": changed(ENV).status.and_then(|status| status.unproven_change),
+        "conditions": [warning],
+    }))
 }
 
 /// Release 0.4.0 recorded whole sections. Up to 0.5.0, their lists were not sorted.
@@ -81,13 +95,13 @@ fn each_old_form_keeps_its_decision() {
             with_reboot(false, true),
             "",
             ENV,
-            "Settled report RebootRequired false",
+            "Settled withdraw RebootRequired false",
         ),
         (
             with_reboot(false, false),
             "",
             ENV,
-            "Settled stage RebootRequired false",
+            "Settled withdraw RebootRequired false",
         ),
         (
             with_sections(),
@@ -140,4 +154,39 @@ fn each_old_form_keeps_its_decision() {
         format!("{state:?} {plan} {reason} {holds}")
     });
     assert_eq!(got.collect::<Vec<_>>(), want);
+}
+
+#[test]
+fn an_old_stage_counts_as_saved_only_if_talos_has_responded() {
+    for (machine, want) in [
+        (with_stage(), StageState::Saved),
+        (with_reboot(false, true), StageState::Saved),
+        (with_reboot(false, false), StageState::Recorded),
+    ] {
+        let staged = staged_record(&machine).expect("a record");
+        assert_eq!((staged.state, staged.purpose), (want, None));
+    }
+}
+
+#[test]
+fn a_stage_of_release_0_11_0_claims_nothing_and_is_withdrawn() {
+    assert_eq!(ClaimEnd::of(&with_stage()), None);
+    let rows: [(&str, Change, bool); 4] = [
+        ("at rest", |_| (), false),
+        ("a pause", |it| spec(it).paused = Some(true), true),
+        ("silent", |it| *it = silent(with_stage(), None), true),
+        (
+            "a recorded reboot",
+            |it| it.requests.reboot.recorded_on = Some("boot-2".to_owned()),
+            true,
+        ),
+    ];
+    for (what, change, stays) in rows {
+        let mut facts = member(with_stage(), "", ENV);
+        change(&mut facts);
+        assert_eq!(outcome(&facts).0 == "report", stays, "{what}");
+        let machine = reconciled(&facts);
+        assert_eq!(staged_record(&machine).is_some(), stays, "{what}");
+        assert_eq!(unsafe_to_reboot(&machine).is_some(), stays, "{what}");
+    }
 }

@@ -1,7 +1,7 @@
 //! Tests the cases of the gate that the simulation does not have [one-gate].
 
 use super::undone::{changed, sent};
-use super::upkeep::{ENV, SYSCTL, joined, member, objects, outcome, spec, update};
+use super::upkeep::{ENV, SYSCTL, at_delivery, joined, member, objects, outcome, spec, update};
 use super::*;
 use crate::config::configuration::hash;
 use crate::config::sections::fingerprint;
@@ -48,7 +48,7 @@ pub(super) fn is_held(failed: &TalosMachine, runs: &str, wanted: &str) -> bool {
     let mut facts = member(joined("worker"), runs, wanted);
     facts.others.unsettled = vec![stored(failed.clone())];
     facts.others.claims = claims([failed], &cluster(), facts.now, SETTINGS.claim_limits());
-    outcome(&facts).1 == reason::CLUSTER_TRANSITIONING
+    outcome(&at_delivery(&facts)).1 == reason::CLUSTER_TRANSITIONING
 }
 
 #[test]
@@ -97,12 +97,22 @@ fn a_silent_machine_is_corrected_only_by_a_render_without_its_change() {
 fn the_hold_returns_with_the_patch() {
     let corrected = judged(silent(lost(SYSCTL), Some("")));
     for (wanted, want) in [(None, false), (Some(""), false), (Some(SYSCTL), true)] {
-        assert_eq!(
-            is_held(&judged(silent(corrected.clone(), wanted)), "", SYSCTL),
-            want,
-            "{wanted:?}"
-        );
+        let machine = judged(silent(corrected.clone(), wanted));
+        let has_failed = ChangeState::of(&machine).failure().is_some();
+        assert_eq!(has_failed, want, "{wanted:?}");
+        // The machine may still run the part, whatever its objects say.
+        assert!(is_held(&machine, "", SYSCTL), "{wanted:?}");
+        assert!(!is_held(&machine, "", OTHER_SYSCTL), "{wanted:?}");
     }
+    assert!(!is_held(&judged(member(corrected, "", "")), "", SYSCTL));
+}
+
+#[test]
+fn a_failed_part_reaches_no_sick_machine() {
+    let mut facts = sick(judged(sick(joined("worker"), "", "")), "", SYSCTL);
+    assert_eq!(outcome(&facts).0, "apply");
+    facts.others.unsettled = vec![stored(lost(SYSCTL))];
+    assert_eq!(outcome(&facts).0, "report");
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Tests what the health check means for the status and for changes of a machine.
 
-use super::upkeep::{ENV, SYSCTL, joined, member, outcome, spec, stopped};
+use super::upkeep::{ENV, SYSCTL, at_delivery, joined, member, outcome, spec, stopped};
 use super::*;
 use crate::talos::health::{ApiServer, Node};
 use crate::talos::membership::is_running;
@@ -145,7 +145,10 @@ fn a_machine_that_is_stuck_in_its_first_boot_gets_a_correction() {
         spec(&mut facts).reboot_policy = Some(RebootPolicy::Rolling);
         running(&mut facts).stage = Some("booting".to_owned());
         facts.ages.unhealthy = stopped_for;
-        assert_eq!(outcome(&facts), (want, reason::NOT_RUNNING.to_owned()));
+        assert_eq!(
+            outcome(&at_delivery(&facts)),
+            (want, reason::NOT_RUNNING.to_owned())
+        );
     }
 }
 
@@ -182,17 +185,40 @@ fn another_bootstrap_is_suggested_only_if_etcd_cannot_be_expected() {
 #[test]
 fn a_reboot_that_only_waits_for_health_lets_the_repair_through() {
     for (rebooted_on, patch, want) in [
-        (None, SYSCTL, "report"),
-        (Some("boot-2"), SYSCTL, "report"),
-        (Some("boot-1"), SYSCTL, "apply"),
-        (Some("boot-1"), ENV, "stage"),
+        ("boot-3", SYSCTL, "report"),
+        ("boot-3", ENV, "report"),
+        ("boot-2", SYSCTL, "apply"),
+        ("boot-2", ENV, "stage"),
     ] {
-        let mut facts = member(joined("worker"), patch, "");
+        // The machine has got the patch on `boot-2`, and is sick on `boot-3`.
+        let mut facts = member(super::undone::changed(patch), patch, patch);
         spec(&mut facts).reboot_policy = Some(RebootPolicy::Rolling);
+        running(&mut facts).boot_id = Some("boot-3".to_owned());
         running(&mut facts).health.node = Node::Unreported;
         facts.requests.actor = Some(Actor::Operation("reboot".to_owned()));
+        facts.requests.is_reboot = true;
+        facts.requests.is_awaited = true;
+        facts.requests.rebooted_on = Some(rebooted_on.to_owned());
+        facts.requests.reboot.recorded_on = Some(rebooted_on.to_owned());
+        facts.machine.status = Some(reported(&facts).status);
+        facts.upkeep = member(facts.machine.clone(), patch, "").upkeep;
+        assert_eq!(outcome(&facts).0, want, "{rebooted_on} {patch}");
+    }
+}
+
+#[test]
+fn a_reboot_keeps_a_new_change_from_a_sick_machine_until_it_has_rebooted() {
+    for (rebooted_on, want) in [
+        (None, "report"),
+        (Some("boot-2"), "report"),
+        (Some("boot-1"), "apply"),
+    ] {
+        let mut facts = member(joined("worker"), SYSCTL, "");
+        running(&mut facts).health.node = Node::Unreported;
+        facts.requests.actor = Some(Actor::Operation("reboot".to_owned()));
+        facts.requests.is_reboot = true;
         facts.requests.rebooted_on = rebooted_on.map(str::to_owned);
-        assert_eq!(outcome(&facts).0, want, "{rebooted_on:?} {patch}");
+        assert_eq!(outcome(&facts).0, want, "{rebooted_on:?}");
     }
 }
 

@@ -1,7 +1,7 @@
 //! Tests try mode for the kubelet of the only control plane [try-the-only-api-server].
 
 use super::undone::{only, sent};
-use super::upkeep::{ENV, joined, member, outcome, spec};
+use super::upkeep::{ENV, at_delivery, joined, member, outcome, spec};
 use super::*;
 use crate::talos::health::Node;
 
@@ -65,7 +65,7 @@ fn kubelet_settings_are_tried_for_less_than_five_minutes() {
         let mut facts = only(joined("controlplane"), &format!("{FLAG}\n---\n{other}"));
         change(&mut facts);
         assert_eq!(
-            sent(&facts).timeout,
+            sent(&at_delivery(&facts)).timeout,
             is_tried.then_some(Duration::from_secs(270)),
             "{what}"
         );

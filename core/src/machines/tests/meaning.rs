@@ -1,6 +1,6 @@
 //! Tests the changes that need less than the table of effects says [compare-by-meaning].
 
-use super::upkeep::{joined, member, objects, outcome, upkeep};
+use super::upkeep::{at_delivery, joined, member, objects, outcome, reconciled, upkeep};
 use super::*;
 use crate::earlier::tests::overwritten;
 use crate::talos::disks::Disk;
@@ -44,18 +44,6 @@ fn compared(machine: &TalosMachine, runs: &str, wanted: &str) -> Facts {
     let mut facts = member(machine.clone(), "", "");
     upkeep(&mut facts).comparison = Comparison::Update(Box::new(update));
     facts
-}
-
-/// Returns the machine with the status that the plan leaves.
-fn reconciled(facts: &Facts) -> TalosMachine {
-    let status = match plan(facts) {
-        Plan::Apply(plan) => plan.report.status,
-        _ => reported(facts).status,
-    };
-    TalosMachine {
-        status: Some(status),
-        ..facts.machine.clone()
-    }
 }
 
 /// Returns a worker for which release 0.5.0 has rendered this patch.
@@ -197,7 +185,7 @@ fn the_revert_of_an_unproven_disk_or_size_gets_through() {
         (small.as_str(), large.as_str()),
         (small.as_str(), ""),
     ] {
-        let machine = reconciled(&compared(&worker("v1.13.5"), before, after));
+        let machine = reconciled(&at_delivery(&compared(&worker("v1.13.5"), before, after)));
         let mut facts = compared(&machine, after, before);
         running(&mut facts).boot_id = Some("boot-3".to_owned());
         assert_eq!(outcome(&facts).0, "apply", "{after}");
@@ -218,13 +206,13 @@ fn no_machine_gets_a_key_slot_twice() {
 }
 
 #[test]
-fn a_staged_revert_of_a_size_stays_staged() {
+fn a_pending_revert_of_a_size_stays_pending() {
     let small = ephemeral("maxSize: 40GiB");
     let large = format!(
         "{}\n---\nmachine: {{env: {{A: b}}}}",
         ephemeral("maxSize: 80GiB")
     );
-    let mut machine = reconciled(&compared(&worker("v1.13.5"), &small, &large));
+    let mut machine = reconciled(&at_delivery(&compared(&worker("v1.13.5"), &small, &large)));
     for _ in 0..2 {
         let mut facts = compared(&machine, &large, &small);
         running(&mut facts).boot_id = Some("boot-3".to_owned());

@@ -1,6 +1,6 @@
 //! Tests machines with a newer Talos, and with settings that Ichor does not know [keep-unknown-documents] [name-unknown-settings].
 
-use super::upkeep::{SYSCTL, joined, member, objects, spec, upkeep};
+use super::upkeep::{SYSCTL, at_delivery, joined, member, objects, spec, upkeep};
 use super::*;
 use ichor_crds::{ALLOW_UNKNOWN, Acceptance, RiskyChange, SettingsRecord};
 use ichor_machineconfig::{Allowed, Config, Patch};
@@ -43,6 +43,7 @@ fn status(facts: &mut Facts) -> &mut TalosMachineStatus {
 
 /// Returns the settings that wait, and checks that an acceptance of them lets the change through.
 fn awaited(mut facts: Facts) -> Vec<String> {
+    facts = at_delivery(&facts);
     let Plan::Report(report) = plan(&facts) else {
         return Vec::new();
     };

@@ -73,23 +73,18 @@ fn an_undone_change_is_sent_again_only_after_an_edit_of_what_was_undone() {
 }
 
 #[test]
-fn a_held_machine_drops_a_staged_part_that_is_reverted() {
+fn a_held_machine_withdraws_its_stage_and_the_record_of_all_its_parts() {
     let commit = with_label(ENV, "a");
     let rest = with_label("", "a");
-    for (wanted, drops) in [(&commit, false), (&rest, true)] {
+    for (wanted, stays_pending) in [(&commit, true), (&rest, false)] {
         let mut facts = member(changed(&commit), "", wanted);
         facts.others.unsettled = vec![stored(lost(&rest))];
-        match plan(&facts) {
-            Plan::Confirm(plan) if drops => assert_eq!(
-                (
-                    plan.report.status.reboot,
-                    plan.report.status.unproven_change
-                ),
-                (None, None)
-            ),
-            Plan::Report(_) if !drops => {}
-            other => panic!("{other:?}"),
-        }
+        let Plan::Withdraw(plan) = plan(&facts) else {
+            panic!("the stage stays");
+        };
+        let status = plan.report.status;
+        assert_eq!(status.reboot.is_some(), stays_pending, "{wanted}");
+        assert_eq!((status.staged, status.unproven_change), (None, None));
     }
 }
 

@@ -3,7 +3,7 @@
 use super::gate::{judged, lost, silent};
 use super::simulation::completed_power_off;
 use super::undone::{changed, sent};
-use super::upkeep::{ENV, SYSCTL, joined, member, objects};
+use super::upkeep::{ENV, SYSCTL, at_delivery, joined, member, objects};
 use super::*;
 use crate::last_change::{ChangeState, Failure};
 use crate::operations::acting::last_power_off;
@@ -52,7 +52,7 @@ fn the_silence_after_a_power_off_is_no_verdict() {
 fn a_power_off_right_after_the_boot_into_a_change_is_no_verdict() {
     for role in ["worker", "controlplane"] {
         let mut facts = member(joined(role), "", ENV);
-        facts.machine.status = Some(sent(&facts).report.status);
+        facts.machine.status = Some(sent(&at_delivery(&facts)).report.status);
         let mut booted = member(facts.machine, ENV, ENV);
         running(&mut booted).boot_id = Some("another".to_owned());
         booted.now += SignedDuration::from_secs(60);

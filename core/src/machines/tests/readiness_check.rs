@@ -1,13 +1,14 @@
 //! Tests the check of readiness between two readings [notice-faults-early].
 
 use super::gate::lost;
+use super::staged::pending;
 use super::undone::changed;
 use super::upkeep::{ENV, SYSCTL};
 use super::*;
 use crate::machines::readiness_check::{BadResponses, Response, select};
 use crate::talos::health::Node;
 use ichor_crds::conditions::{AWAITING_POD_NETWORK, HEALTHY};
-use ichor_crds::{RebootRecord, TrialRecord, TryRecord};
+use ichor_crds::{TrialRecord, TryRecord};
 
 fn with_condition(mut machine: TalosMachine, kind: &str, status: &str) -> TalosMachine {
     let condition = json!({"type": kind, "status": status, "reason": "Any", "message": "", "lastTransitionTime": now()});
@@ -50,7 +51,8 @@ fn only_healthy_machines_at_rest_are_asked() {
         ("unanswered", healthy(lost(SYSCTL)), false, false),
         ("try", with(|status| status.network_try = Some(Box::<TryRecord>::default())), false, false),
         ("trial", with(|status| status.trial = Some(Box::<TrialRecord>::default())), false, false),
-        ("reboot", with(|status| status.reboot = Some(Box::<RebootRecord>::default())), false, false),
+        ("pending", pending(), false, true),
+        ("withdrawing", with(|status| status.staged = Some(Box::default())), false, false),
     ];
     for (case, machine, has_actor, want) in cases {
         let asked = select(vec![stored(machine)], |_| has_actor);

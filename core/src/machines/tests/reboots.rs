@@ -1,11 +1,13 @@
 //! Tests when a machine is due for the reboot policy, and what it reports about its reboot.
 
-use super::upkeep::{ENV, SYSCTL, is_due, joined, member, outcome, spec, update, upkeep};
+use super::upkeep::{
+    ENV, SYSCTL, at_delivery, is_due, joined, member, outcome, reconciled, spec, update, upkeep,
+};
 use super::*;
 use crate::cluster::disruption::Transition;
 use crate::cluster::etcd;
 use crate::talos::halt::Wait;
-use ichor_crds::{EtcdMemberView, MachineOperationStatus, RebootPolicy, RebootRecord};
+use ichor_crds::{Acceptance, EtcdMemberView, MachineOperationStatus, RebootPolicy, RebootRecord};
 
 /// Returns a worker whose reboot an earlier release has requested on this boot.
 fn rebooting(runs: &str, wanted: &str, boot: &str) -> Facts {
@@ -22,23 +24,20 @@ fn rebooting(runs: &str, wanted: &str, boot: &str) -> Facts {
     facts
 }
 
-/// Returns a worker that has staged its configuration on `boot-2`, and is due.
-fn staged() -> Facts {
+/// Returns a worker whose change is pending on `boot-2`, and that is due.
+fn due() -> Facts {
     let mut facts = member(joined("worker"), "", ENV);
     spec(&mut facts).reboot_policy = Some(RebootPolicy::Rolling);
-    let Plan::Apply(plan) = plan(&facts) else {
-        panic!("nothing is sent");
-    };
-    let announced = plan.announced.and_then(|it| it.reboot).expect("a record");
-    assert_eq!(announced.automatic, None, "it has not accepted it yet");
-    assert!(plan.staged && is_due(&plan.report));
-    facts.machine.status = Some(plan.report.status);
+    let report = reported(&facts);
+    assert!(is_due(&report));
+    facts.machine.status = Some(report.status);
     facts
 }
 
 /// Lets the operation of the policy work on the machine.
 fn begin(facts: &mut Facts, entry: MachineOperationStatus, wait: Option<Wait>) {
     facts.requests.actor = Some(Actor::Operation("policy".to_owned()));
+    facts.requests.is_reboot = true;
     facts.requests.policy_reboot = RebootProgress::Current {
         operation: "policy".to_owned(),
         entry: Box::new(entry),
@@ -51,7 +50,7 @@ fn drain(facts: &mut Facts) {
 }
 
 #[test]
-fn a_staged_machine_is_due_while_nothing_speaks_against_its_reboot() {
+fn a_pending_change_is_due_while_nothing_speaks_against_its_reboot() {
     let rows: [(&str, Change, bool, &str); 11] = [
         (
             "no operation yet",
@@ -135,7 +134,7 @@ fn a_staged_machine_is_due_while_nothing_speaks_against_its_reboot() {
         ),
     ];
     for (what, change, want, why) in rows {
-        let mut facts = staged();
+        let mut facts = due();
         change(&mut facts);
         let report = reported(&facts);
         assert_eq!(
@@ -144,14 +143,16 @@ fn a_staged_machine_is_due_while_nothing_speaks_against_its_reboot() {
             "{what}"
         );
         let record = report.status.reboot.expect("a record");
-        assert!(record.config_hash.is_some(), "{what}: it is still staged");
+        let is_replaced = what.ends_with("during its drain");
+        assert_eq!(record.config_hash.is_none(), is_replaced, "{what}");
     }
 }
 
 /// [at-most-once]
 #[test]
 fn the_record_repeats_the_operation_and_allows_one_request_for_each_boot() {
-    let mut facts = staged();
+    let mut facts = due();
+    facts.machine = reconciled(&at_delivery(&facts));
     let entry = MachineOperationStatus {
         boot_id: Some("boot-2".to_owned()),
         recorded_at: ago(Duration::from_secs(2)),
@@ -160,6 +161,7 @@ fn the_record_repeats_the_operation_and_allows_one_request_for_each_boot() {
         ..MachineOperationStatus::default()
     };
     facts.requests.rebooted_on.clone_from(&entry.boot_id);
+    facts.requests.reboot.recorded_on.clone_from(&entry.boot_id);
     begin(&mut facts, entry.clone(), None);
     let report = reported(&facts);
     assert_eq!(ready(&report.status).1, reason::REBOOTING);
@@ -177,58 +179,25 @@ fn the_record_repeats_the_operation_and_allows_one_request_for_each_boot() {
     );
 
     // The machine keeps running, and the operation goes on without it.
-    (facts.requests.actor, facts.requests.rebooted_on) = (None, None);
-    facts.requests.policy_reboot = RebootProgress::None;
+    facts.requests = Requests::default();
+    let still_staged = facts.machine.clone();
+    assert_eq!(outcome(&facts).0, "withdraw");
+    facts.machine = reconciled(&facts);
     let report = reported(&facts);
     assert_eq!(
         (is_due(&report), ready(&report.status).1),
         (false, reason::REBOOT_REQUIRED)
     );
 
-    facts.machine.status = Some(report.status);
     running(&mut facts).boot_id = Some("boot-3".to_owned());
+    facts.machine = reconciled(&facts);
+    assert!(is_due(&reported(&facts)), "another boot");
+    facts.machine = still_staged;
     assert_eq!(
         outcome(&facts).1,
         reason::CHANGE_UNDONE,
-        "it has booted without the change"
+        "it has booted without the staged change"
     );
-    facts.machine.status.get_or_insert_default().unproven_change = None;
-    assert_eq!(outcome(&facts).0, "reboot", "another boot");
-}
-
-/// Otherwise, the machine would still have its old configuration after the reboot. Talos 1.9 does not return the configuration for the next boot.
-#[test]
-fn a_person_must_reboot_a_machine_only_after_it_has_accepted_its_configuration() {
-    let requested = |accepted_at| RebootRecord {
-        recorded_at: ago(Duration::from_mins(5)),
-        boot_id: Some("boot-2".to_owned()),
-        accepted_at,
-        ..RebootRecord::default()
-    };
-    let accepted = |boot: &str| RebootRecord {
-        boot_id: Some(boot.to_owned()),
-        ..RebootRecord::default()
-    };
-    for (what, record, want) in [
-        ("it has accepted it", accepted("boot-2"), "report"),
-        ("it has booted since then", accepted("boot-1"), "stage"),
-        ("only recorded", RebootRecord::default(), "stage"),
-        ("a reboot without an answer", requested(None), "stage"),
-        (
-            "a reboot that was not carried out",
-            requested(ago(Duration::from_mins(5))),
-            "report",
-        ),
-    ] {
-        let mut facts = member(joined("worker"), "", ENV);
-        let rendered = update(&facts.machine, "", ENV).rendered;
-        facts.machine.status.get_or_insert_default().reboot = Some(Box::new(RebootRecord {
-            config_hash: Some(rendered.hash().to_owned()),
-            ..record
-        }));
-        let required = reason::REBOOT_REQUIRED.to_owned();
-        assert_eq!(outcome(&facts), (want, required), "{what}");
-    }
 }
 
 #[test]
@@ -389,7 +358,7 @@ fn a_cordon_of_ichor_is_removed_if_nothing_explains_it() {
 /// etcd loses its quorum if one of two members stops.
 #[test]
 fn a_person_must_reboot_one_of_two_control_planes() {
-    for (others, want) in [(0, "reboot"), (1, "stage"), (2, "reboot")] {
+    for (others, want) in [(0, true), (1, false), (2, true)] {
         let mut facts = member(joined("controlplane"), "", ENV);
         spec(&mut facts).reboot_policy = Some(RebootPolicy::Rolling);
         let others = (2..).take(others).map(|number| {
@@ -400,7 +369,7 @@ fn a_person_must_reboot_one_of_two_control_planes() {
             stored(other)
         });
         facts.others.control_planes = others.collect();
-        assert_eq!(outcome(&facts).0, want);
+        assert_eq!(is_due(&reported(&facts)), want);
     }
 }
 
@@ -433,19 +402,15 @@ fn the_policy_starts_no_reboot_only_because_another_machine_has_restarted() {
         let mut facts = member(joined("worker"), "", patch);
         spec(&mut facts).reboot_policy = Some(ichor_crds::RebootPolicy::Rolling);
         upkeep(&mut facts).outcome = Some(Outcome::Rebooted);
-        let plan = super::undone::sent(&facts);
-        assert!(plan.staged);
+        let report = reported(&facts);
         assert_eq!(
-            ready(&plan.report.status)
+            ready(&report.status)
                 .2
                 .contains("another machine restarted"),
             !is_due
         );
         assert_eq!(
-            plan.report
-                .status
-                .reboot
-                .and_then(|record| record.automatic),
+            report.status.reboot.and_then(|record| record.automatic),
             is_due.then_some(true)
         );
     }
@@ -463,11 +428,43 @@ fn the_advice_to_reboot_uses_the_host_name_if_it_is_unique() {
         let mut facts = member(joined("worker"), "", super::upkeep::SYSCTL);
         upkeep(&mut facts).outcome = Some(Outcome::Rebooted);
         facts.others.rivals = rivals;
-        let status = super::undone::sent(&facts).report.status;
+        let status = reported(&facts).status;
         let message = ready(&status).2;
         assert!(
             message.contains(&format!("ichor machine reboot {name} ")),
             "{message}"
         );
     }
+}
+
+/// Otherwise, no repair that needs a reboot would reach a cluster with two broken control planes.
+#[test]
+fn the_status_offers_to_stage_a_change_if_etcd_forbids_its_reboot() {
+    let mut facts = member(joined("controlplane"), "", ENV);
+    spec(&mut facts).reboot_policy = Some(RebootPolicy::Rolling);
+    assert_eq!(reported(&facts).status.awaiting_acceptance, []);
+
+    facts.others.control_planes = vec![super::upkeep::stopped(2), super::upkeep::stopped(3)];
+    facts.ages.unhealthy = SETTINGS.settle;
+    running(&mut facts).health.etcd = Etcd::Unhealthy;
+    let report = reported(&facts);
+    assert!(report.needs_person && !is_due(&report));
+    let offered = report.status.awaiting_acceptance[0].acceptance();
+    let change = report.status.reboot.and_then(|record| record.change);
+    assert_eq!(offered, Acceptance::new("stage", change.expect("an ID")));
+
+    spec(&mut facts).accept = vec![offered];
+    let plan = super::undone::sent(&facts);
+    assert!(plan.staged && ready(&plan.report.status).2.contains("power button"));
+}
+
+#[test]
+fn a_restore_names_the_pending_patch_behind_which_its_repair_waits() {
+    let mut facts = member(joined("controlplane"), "", &format!("{ENV}\n---\n{SYSCTL}"));
+    facts.requests.restore_awaits_endpoint = true;
+    facts.others.control_planes = vec![super::upkeep::stopped(2)];
+    let report = reported(&facts);
+    let message = ready(&report.status).2;
+    assert!(report.needs_person && message.contains("revert it"));
+    assert!(message.contains("patch p needs a reboot"), "{message}");
 }

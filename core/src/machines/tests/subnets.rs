@@ -288,7 +288,7 @@ fn a_boot_is_judged_by_the_lists_that_talos_uses() {
         let text = format!("machine: {{type: {role}, kubelet: {{extraArgs: {{{flags}}}, {lists}");
         let running = Config::parse(&text).expect("a configuration");
         let mut machine = joined(role);
-        machine.status.get_or_insert_default().reboot = is_staged.then(Box::default);
+        machine.status.get_or_insert_default().staged = is_staged.then(Box::default);
         let judged = subnet_lists_of_boot(&machine, &LastChange::of(&machine), &running, None);
         let fields: Vec<_> = judged.iter().map(|list| list.field).collect();
         assert_eq!(fields.join(" "), want, "{text}");

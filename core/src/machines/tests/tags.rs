@@ -2,7 +2,9 @@
 
 use super::gate::judged;
 use super::undone::{only, sent};
-use super::upkeep::{ENV, SYSCTL, joined, member, objects, outcome, upkeep};
+use super::upkeep::{
+    ENV, SYSCTL, at_delivery, joined, member, objects, outcome, request_delivery, upkeep,
+};
 use super::*;
 use crate::MachineExt as _;
 use crate::config::content::{patches_of_change, render_for_unread_machine};
@@ -114,6 +116,8 @@ impl Host {
         if !self.is_healthy {
             seen.health.node = Node::NotReady(None);
             facts.trial = Trial::Failed;
+        } else if self.staged.is_some() {
+            request_delivery(&mut facts);
         }
         facts
     }
@@ -125,7 +129,13 @@ impl Host {
 
     /// Reconciles the machine, which must get a configuration.
     fn send(&mut self, patch: &str) {
-        let plan = sent(&self.facts(patch));
+        let facts = self.facts(patch);
+        // A broken machine needs no operation for that.
+        let plan = sent(&if self.is_healthy {
+            at_delivery(&facts)
+        } else {
+            facts
+        });
         let config = Config::parse(plan.configuration.text()).expect("a configuration");
         if plan.staged {
             self.staged = Some(config);

@@ -3,7 +3,7 @@
 use super::gate::{judged, lost, sick, silent};
 use super::tries::BLOCK;
 use super::undone::{changed, sent, undone};
-use super::upkeep::{ENV, SYSCTL, joined, member, spec, upkeep};
+use super::upkeep::{ENV, SYSCTL, at_delivery, joined, member, reconciled, spec, upkeep};
 use super::*;
 use crate::last_change::{ChangeState, Failure, LastChange};
 use crate::machines::change::verdict::judged_state;
@@ -141,7 +141,7 @@ fn cases() -> Vec<(&'static str, Facts)> {
         ("Proven", member(changed(SYSCTL), SYSCTL, SYSCTL)),
         ("Wiped", facts(changed(SYSCTL), in_maintenance(1))),
         ("Dropped", with_dropped_change()),
-        ("AwaitsBoot", member(changed(ENV), "", ENV)),
+        ("AwaitsBoot", at_delivery(&member(changed(ENV), "", ENV))),
         ("NotArrived", with_lost_call()),
         ("Arrived", watched(member(changed(SYSCTL), SYSCTL, SYSCTL))),
         ("Undone", member(changed(SYSCTL), "", SYSCTL)),
@@ -151,7 +151,7 @@ fn cases() -> Vec<(&'static str, Facts)> {
         ("Accepted", with_try_again()),
         ("New", member(joined("worker"), "", SYSCTL)),
         ("New", member(joined("worker"), "", BLOCK)),
-        ("New", member(joined("worker"), "", ENV)),
+        ("New", at_delivery(&member(joined("worker"), "", ENV))),
         ("Revert", watched(member(confirmed, BLOCK, ""))),
         ("Revert", watched(member(changed(SYSCTL), SYSCTL, ""))),
         (
@@ -163,18 +163,8 @@ fn cases() -> Vec<(&'static str, Facts)> {
         ("Correction", beside_other_value(BLOCK)),
         ("Correction", beside_other_value(ENV)),
         ("RevertOfFailure", sick(unhealthy(), SYSCTL, "")),
-        ("Discard", with_failed_staged_change()),
+        ("Withdrawal", with_failed_staged_change()),
     ]
-}
-
-/// Returns the status that a reconcile stores at its end.
-fn stored_status(facts: &Facts) -> ichor_crds::TalosMachineStatus {
-    match plan(facts) {
-        Plan::Report(report) => report.status,
-        Plan::Apply(plan) => plan.report.status,
-        Plan::Confirm(plan) => plan.report.status,
-        other => panic!("{other:?}"),
-    }
 }
 
 #[test]
@@ -184,7 +174,7 @@ fn each_transition_leads_to_the_states_that_the_page_lists() {
         let mut reached = BTreeSet::new();
         for (_, facts) in cases.iter().filter(|case| case.0 == transition) {
             take();
-            let mut state = LastChange::in_status(&stored_status(facts)).state();
+            let mut state = ChangeState::of(&reconciled(facts));
             let taken = take();
             assert!(taken.contains(transition), "{transition}: {taken:?}");
             // A call may follow the reading, so the stored state can be a later one.
@@ -217,10 +207,7 @@ fn each_transition_leads_to_the_states_that_the_page_lists() {
 fn no_hold_lifts_if_release_0_11_0_writes_over_a_status() {
     let mut holds = 0;
     for (name, facts) in cases() {
-        let reconciled = TalosMachine {
-            status: Some(stored_status(&facts)),
-            ..facts.machine.clone()
-        };
+        let reconciled = reconciled(&facts);
         for machine in [facts.machine, reconciled] {
             if machine.status.is_none() {
                 continue;

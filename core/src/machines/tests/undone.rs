@@ -1,6 +1,6 @@
 //! Tests changes that Talos or a person undoes [try-the-only-api-server] [repair-by-hand-wins].
 
-use super::upkeep::{ENV, SYSCTL, is_due, joined, member, outcome, spec, upkeep};
+use super::upkeep::{ENV, SYSCTL, at_delivery, is_due, joined, member, outcome, spec, upkeep};
 use super::*;
 use crate::talos::health::{ApiServer, Node};
 use crate::talos::readyz::{self, Probe, Question, Server};
@@ -47,9 +47,9 @@ fn trying() -> Facts {
     facts
 }
 
-/// A worker that has accepted a patch.
+/// A worker that has accepted a patch. If that needs a reboot, it is staged for an operation.
 pub(super) fn changed(patch: &str) -> TalosMachine {
-    let mut facts = member(joined("worker"), "", patch);
+    let mut facts = at_delivery(&member(joined("worker"), "", patch));
     facts.machine.status = Some(sent(&facts).report.status);
     facts.machine
 }
@@ -108,7 +108,7 @@ fn a_change_of_that_server_with_a_reboot_needs_an_acceptance() {
     let settings: Vec<_> = awaited.iter().map(|it| it.setting.as_str()).collect();
     assert_eq!(settings, ["withoutTry"]);
     spec(&mut facts).accept = awaited.iter().map(RiskyChange::acceptance).collect();
-    assert!(sent(&facts).staged);
+    assert!(sent(&at_delivery(&facts)).staged);
 }
 
 #[test]
@@ -287,13 +287,15 @@ fn other_machines_do_not_get_an_undone_change() {
 }
 
 #[test]
-fn a_machine_that_has_staged_an_undone_change_is_not_rebooted() {
-    let mut facts = member(changed(ENV), "", ENV);
+fn a_machine_is_not_rebooted_for_an_undone_change() {
+    let mut facts = member(joined("worker"), "", ENV);
     spec(&mut facts).reboot_policy = Some(ichor_crds::RebootPolicy::Rolling);
-    assert!(is_due(&reported(&facts)));
+    let report = reported(&facts);
+    assert!(is_due(&report));
+    facts.machine.status = Some(report.status);
     facts.others.unsettled = vec![stored(undone(ENV))];
     let report = reported(&facts);
-    assert!(!is_due(&report) && ready(&report.status).2.contains("Do not reboot"));
+    assert!(!is_due(&report) && ready(&report.status).2.contains("where it was undone"));
 }
 
 #[test]

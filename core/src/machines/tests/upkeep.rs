@@ -3,8 +3,8 @@
 use super::*;
 use crate::common::status::same;
 use crate::config::configuration::Update;
-use ichor_crds::{DriftPolicy, RebootPolicy, RebootRecord, TalosConfigPatch};
-use ichor_machineconfig::Config;
+use ichor_crds::{DeliveryRequest, DriftPolicy, RebootPolicy, TalosConfigPatch};
+use ichor_machineconfig::{Config, Effect};
 
 /// It takes effect at once.
 pub(super) const SYSCTL: &str = "machine: {sysctls: {vm.x: \"1\"}}";
@@ -74,12 +74,48 @@ pub(super) fn spec(facts: &mut Facts) -> &mut ichor_crds::TalosClusterSpec {
     &mut facts.cluster.as_mut().expect("a cluster").spec
 }
 
+/// Lets an operation that has drained the machine ask for its pending change.
+pub(super) fn request_delivery(facts: &mut Facts) {
+    let requests = &mut facts.requests;
+    requests.actor = Some(Actor::Operation("reboot".to_owned()));
+    requests.is_awaited = true;
+    requests.is_reboot = true;
+    requests.reboot.delivery = Some(DeliveryRequest {
+        id: "request-1".to_owned(),
+        since: Time(facts.now),
+    });
+}
+
+/// Returns the facts with which a change is sent. If it needs a reboot, an operation asks for it.
+pub(super) fn at_delivery(facts: &Facts) -> Facts {
+    let mut facts = facts.clone();
+    if facts.upkeep.iter().any(|it| it.effect() == Effect::Reboot) {
+        request_delivery(&mut facts);
+    }
+    facts
+}
+
+/// Returns the machine with the status that a reconcile stores at its end.
+pub(super) fn reconciled(facts: &Facts) -> TalosMachine {
+    let status = match plan(facts) {
+        Plan::Report(report) => report.status,
+        Plan::Apply(plan) => plan.report.status,
+        Plan::Confirm(plan) => plan.report.status,
+        Plan::Withdraw(plan) => plan.report.status,
+        other => panic!("{other:?}"),
+    };
+    TalosMachine {
+        status: Some(status),
+        ..facts.machine.clone()
+    }
+}
+
 /// Returns the name of the plan, and the reason that it writes.
 pub(super) fn outcome(facts: &Facts) -> (&'static str, String) {
     let reason = |report: &Report| ready(&report.status).1.to_owned();
     match plan(facts) {
         Plan::Report(report) => ("report", reason(&report)),
-        Plan::Apply(plan) if is_due(&plan.report) => ("reboot", reason(&plan.report)),
+        Plan::Withdraw(plan) => ("withdraw", reason(&plan.report)),
         Plan::Apply(plan) if plan.staged => ("stage", reason(&plan.report)),
         Plan::Apply(plan) => ("apply", reason(&plan.report)),
         other => panic!("{other:?}"),
@@ -189,17 +225,7 @@ const WAITS: [(&str, Change, &str, bool, Next); 12] = [
     ),
     (
         "a reboot that a person must start",
-        |it| {
-            let update = update(&it.machine, "", ENV);
-            let hash = update.rendered.hash().to_owned();
-            let record = RebootRecord {
-                config_hash: Some(hash.clone()),
-                ..RebootRecord::default()
-            };
-            it.machine.status.get_or_insert_default().reboot = Some(Box::new(record));
-            upkeep(it).comparison = Comparison::Update(Box::new(update));
-            upkeep(it).staged = Some(hash);
-        },
+        |it| upkeep(it).comparison = Comparison::Update(Box::new(update(&it.machine, "", ENV))),
         reason::REBOOT_REQUIRED,
         true,
         PROBE,
@@ -248,22 +274,23 @@ fn only_a_refused_dry_run_looks_for_the_patches_of_its_change() {
 #[test]
 fn a_machine_reboots_only_if_the_change_needs_it_and_the_policy_allows_it() {
     let rolling: Change = |it| spec(it).reboot_policy = Some(RebootPolicy::Rolling);
-    let rows: [(&str, &str, Change, &str); 7] = [
-        ("at once", SYSCTL, |_| (), "apply"),
-        ("at once, with reboots", SYSCTL, rolling, "apply"),
-        ("with a reboot", ENV, |_| (), "stage"),
-        ("with a reboot by Ichor", ENV, rolling, "reboot"),
+    // The last column is what a request for the change leads to, and whether the policy makes one.
+    let rows: [(&str, &str, Change, (&str, bool)); 7] = [
+        ("at once", SYSCTL, |_| (), ("apply", false)),
+        ("at once, with reboots", SYSCTL, rolling, ("apply", false)),
+        ("with a reboot", ENV, |_| (), ("stage", false)),
+        ("with a reboot by Ichor", ENV, rolling, ("stage", true)),
         (
             "Talos would reboot",
             SYSCTL,
             |it| upkeep(it).dry_run = Some(DryRun::NeedsReboot),
-            "stage",
+            ("stage", false),
         ),
         (
             "another machine has rebooted by itself",
             SYSCTL,
             |it| upkeep(it).outcome = Some(Outcome::Rebooted),
-            "stage",
+            ("stage", false),
         ),
         (
             "a cluster that Ichor did not create",
@@ -272,14 +299,15 @@ fn a_machine_reboots_only_if_the_change_needs_it_and_the_policy_allows_it() {
                 it.cluster = Ok(existing());
                 it.upkeep = None;
             },
-            "report",
+            ("report", false),
         ),
     ];
     for (what, patch, change, want) in rows {
         let mut facts = member(joined("worker"), "", patch);
         change(&mut facts);
-        assert_eq!(outcome(&facts).0, want, "{what}");
-        assert_eq!(needs_comparison(&facts, &SETTINGS), want != "report");
+        let is_due = want.0 != "apply" && is_due(&reported(&facts));
+        assert_eq!((outcome(&at_delivery(&facts)).0, is_due), want, "{what}");
+        assert_eq!(needs_comparison(&facts, &SETTINGS), want.0 != "report");
     }
 }
 
@@ -380,7 +408,7 @@ fn control_planes_without_a_quorum_get_a_correction() {
     for (patch, stopped_for, want, person) in [
         (SYSCTL, Duration::ZERO, "report", false),
         (SYSCTL, minute, "apply", false),
-        (ENV, minute, "stage", true),
+        (ENV, minute, "report", true),
     ] {
         let mut facts = member(joined("controlplane"), patch, "");
         spec(&mut facts).reboot_policy = Some(RebootPolicy::Rolling);
@@ -392,7 +420,9 @@ fn control_planes_without_a_quorum_get_a_correction() {
         assert_eq!((plan, reason.as_str()), (want, reason::NOT_RUNNING));
         if let Plan::Apply(plan) = self::plan(&facts) {
             assert_eq!(plan.report.needs_person, person, "{patch}");
-            assert!(plan.turn.is_none_or(|turn| turn.repairs), "{patch}");
+            assert!(plan.turn.is_some_and(|turn| turn.repairs), "{patch}");
+        } else {
+            assert_eq!(reported(&facts).needs_person, person, "{patch}");
         }
     }
 }

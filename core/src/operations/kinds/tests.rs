@@ -14,7 +14,7 @@ static CLUSTER: LazyLock<TalosCluster> = LazyLock::new(|| {
         .expect("a cluster")
 });
 
-/// Returns machines with these host names. `worker-2` is in rack 7 and has a staged configuration, and `worker-9` is not approved.
+/// Returns machines with these host names. `worker-2` is in rack 7 and has a pending change, and `worker-9` is not approved.
 fn machines(names: &str) -> Vec<TalosMachine> {
     let one = |name: &str| {
         let role = if name.starts_with("cp") {

@@ -1,9 +1,11 @@
 //! Plays the operation of the reboot policy with the real decisions. The tests change the machines as their reconciler would.
 
+mod delivery;
 mod worker_first;
 
 use super::*;
 use crate::cluster::drain::Drain;
+use crate::operations::acting::reboot_request;
 use crate::operations::steps::tests::{Fake, decided, succeeded};
 use crate::operations::steps::{self, Action, Drained, Lock, Presence, Progress, Task};
 use crate::operations::tests::{SETTINGS, machine, snapshot};
@@ -13,7 +15,10 @@ use crate::operations::{
 use crate::talos::calls::Stage;
 use ichor_crds::MachineOperationPhase::{self, Completed, Held, InProgress, Pending};
 use ichor_crds::conditions::{READY, WAITING, machine as reason};
-use ichor_crds::{MaintenanceWindow, OperationKind, RebootPolicy, TalosOperationSpec, condition};
+use ichor_crds::{
+    Delivery, DeliveryOutcome, MaintenanceWindow, OperationKind, RebootPolicy, StagePurpose,
+    StageState, StagedRecord, TalosOperationSpec, UnprovenChange, condition,
+};
 use std::collections::BTreeSet;
 
 struct Site {
@@ -28,6 +33,8 @@ struct Site {
     needed: Option<&'static str>,
     /// What a machine does after its request.
     after_request: fn() -> Presence,
+    /// How `a` responds to a request for its change. The other machines stage it.
+    response: DeliveryOutcome,
 }
 
 fn on_boot(boot: &str) -> Presence {
@@ -39,7 +46,7 @@ fn on_boot(boot: &str) -> Presence {
 }
 
 impl Site {
-    /// Stages the change `first` on the workers `a`, `b` and `c`, and starts the operation.
+    /// Publishes the change `first` on the workers `a`, `b` and `c`, and starts the operation.
     fn new() -> Self {
         let mut snapshot = snapshot(OperationKind::Reboot);
         snapshot.machines = ["a", "b", "c"]
@@ -53,9 +60,10 @@ impl Site {
             is_lost: false,
             needed: None,
             after_request: || on_boot("new"),
+            response: DeliveryOutcome::Staged,
         };
         site.cluster().spec.reboot_policy = Some(RebootPolicy::Rolling);
-        site.stage(&["a", "b", "c"], "first");
+        site.publish(&["a", "b", "c"], "first");
         site.snapshot.operation = site.decide(false).expect("an operation");
         site
     }
@@ -69,7 +77,7 @@ impl Site {
         all.find(|it| it.name_any() == name).expect("a machine")
     }
 
-    fn stage(&mut self, names: &[&str], change: &str) {
+    fn publish(&mut self, names: &[&str], change: &str) {
         for name in names {
             let status = self.machine(name).status.get_or_insert_default();
             let boot = status.boot_id.get_or_insert(format!("old-{name}")).clone();
@@ -83,10 +91,18 @@ impl Site {
         }
     }
 
-    fn unstage(&mut self, names: &[&str]) {
+    fn unpublish(&mut self, names: &[&str]) {
         for name in names {
             self.machine(name).status.get_or_insert_default().reboot = None;
         }
+    }
+
+    /// Gives the pending change of a machine a lasting cause.
+    fn block(&mut self, name: &str) {
+        let status = self.machine(name).status.get_or_insert_default();
+        let pending = status.reboot.get_or_insert_default();
+        pending.blocked_by = Some("the cause".to_owned());
+        pending.automatic = None;
     }
 
     fn set_ready(&mut self, name: &str, boot: &str) {
@@ -143,6 +159,54 @@ impl Site {
                 }
             };
             self.snapshot.operation.status = Some(status.expect("a status"));
+            self.snapshot.operation.metadata.resource_version = Some(self.snapshot.now.to_string());
+            self.respond();
+        }
+    }
+
+    /// Responds to the requests for pending changes. No stage outlasts its request or its reboot.
+    fn respond(&mut self) {
+        for machine in &mut self.snapshot.machines {
+            let request = reboot_request(machine, [&self.snapshot.operation]);
+            let is_first = machine.name_any() == "a";
+            let outcome = if is_first {
+                self.response
+            } else {
+                DeliveryOutcome::Staged
+            };
+            let status = machine.status.get_or_insert_default();
+            if request.recorded_on.is_none() {
+                status.delivery = None;
+                status
+                    .staged
+                    .take_if(|it| it.purpose == Some(StagePurpose::Reboot));
+            }
+            let Some(request) = request.delivery else {
+                continue;
+            };
+            let is_staged = outcome == DeliveryOutcome::Staged;
+            status.delivery = Some(Box::new(Delivery {
+                request: request.id,
+                outcome,
+                message: (!is_staged).then(|| "the cause".to_owned()),
+            }));
+            let Some(pending) = status.reboot.as_ref().filter(|_| is_staged) else {
+                continue;
+            };
+            status.staged = Some(Box::new(StagedRecord {
+                config_hash: pending.config_hash.clone().expect("a hash"),
+                change: pending.change.clone(),
+                boot_id: status.boot_id.clone(),
+                state: StageState::Saved,
+                purpose: Some(StagePurpose::Reboot),
+            }));
+            if !pending.parts.is_empty() {
+                status.unproven_change = Some(Box::new(UnprovenChange {
+                    parts: pending.parts.clone(),
+                    staged_on: status.boot_id.clone(),
+                    ..UnprovenChange::default()
+                }));
+            }
         }
     }
 
@@ -213,7 +277,7 @@ impl Site {
         let mut site = Self::new();
         site.after_request = || Presence::Silence;
         site.run(60);
-        site.unstage(&["a"]);
+        site.unpublish(&["a"]);
         site.run(5);
         assert!(site.has_failed());
         assert_eq!(site.reboots, ["a"], "the first machine gates the others");
@@ -225,7 +289,7 @@ impl Site {
 #[test]
 fn each_machine_reboots_once_even_if_its_status_is_stale() {
     let mut site = Site::new();
-    site.run(5);
+    site.run(6);
     assert_eq!(
         site.phases(),
         [InProgress, Pending, Pending],
@@ -244,16 +308,16 @@ fn machines_that_are_not_due_are_left_alone_until_they_are() {
     let mut site = Site::new();
     site.run(1);
     site.machine("a").spec.paused = Some(true);
-    site.unstage(&["b"]);
+    site.unpublish(&["b"]);
     site.run(40);
     assert_eq!(site.reboots, ["c"]);
     assert!(site.decide(true).is_none());
     site.machine("a").spec.paused = None;
-    site.stage(&["b"], "first");
+    site.publish(&["b"], "first");
     let second = site.decide(true).expect("another operation");
     assert_ne!(second.name_any(), site.snapshot.operation.name_any());
     site.snapshot.operation = second;
-    site.unstage(&["c"]);
+    site.unpublish(&["c"]);
     site.run(40);
     assert_eq!(site.reboots, ["c", "a", "b"]);
 }
@@ -291,11 +355,11 @@ fn a_revert_the_manual_policy_and_a_closed_window_take_back_the_cordon() {
     };
     let paused_and_reverted: Edit = |it| {
         it.snapshot.operation.spec.paused = Some(true);
-        it.unstage(&["a", "b", "c"]);
+        it.unpublish(&["a", "b", "c"]);
     };
     let rows: [(Edit, usize, bool); 5] = [
         (paused_and_reverted, 3, true),
-        (|it| it.unstage(&["a", "b", "c"]), 3, true),
+        (|it| it.unpublish(&["a", "b", "c"]), 3, true),
         (|it| it.cluster().spec.reboot_policy = None, 3, true),
         (|it| it.cluster().spec.paused = Some(true), 3, true),
         // The controller starts no machine outside a window.
@@ -327,15 +391,15 @@ fn a_machine_that_does_not_come_back_stops_only_its_own_change() {
     assert_eq!(repaired.phases(), [Completed; 3]);
 
     let mut corrected = Site::with_lost_machine();
-    corrected.stage(&["b"], "second");
+    corrected.publish(&["b"], "second");
     corrected.run(5);
     assert_eq!(corrected.reboots, ["a"], "c still has the same change");
-    corrected.stage(&["c"], "second");
+    corrected.publish(&["c"], "second");
     corrected.run(40);
     assert_eq!(corrected.phases(), [Held, Completed, Completed]);
 
     let mut reverted = Site::with_lost_machine();
-    reverted.unstage(&["b", "c"]);
+    reverted.unpublish(&["b", "c"]);
     reverted.run(5);
     assert!(is_over(&reverted.snapshot.operation));
     assert_eq!(reverted.reboots, ["a"]);
@@ -349,17 +413,17 @@ fn a_machine_that_does_not_come_back_stops_only_its_own_change() {
 #[test]
 fn only_a_change_of_the_followers_lets_them_pass_a_lost_machine() {
     let mut site = Site::new();
-    site.stage(&["a"], "its own");
+    site.publish(&["a"], "its own");
     site.after_request = || Presence::Silence;
     site.run(60);
-    site.unstage(&["a"]);
+    site.unpublish(&["a"]);
     site.run(5);
     assert_eq!(site.reboots, ["a"]);
     site.after_request = || on_boot("new");
     site.machine("c").spec.paused = Some(true);
-    site.stage(&["b"], "second");
+    site.publish(&["b"], "second");
     site.run(40);
-    assert_eq!(site.reboots, ["a", "b"], "c cannot stage the correction");
+    assert_eq!(site.reboots, ["a", "b"], "c cannot get the correction");
 }
 
 #[test]
@@ -400,7 +464,7 @@ fn a_machine_that_a_change_has_broken_gets_the_correction_first() {
     site.machine("a").status.get_or_insert_default().boot_id = Some("broken".to_owned());
     let status = site.snapshot.operation.status.as_mut().expect("a status");
     status.machines[0].was_healthy = Some(true);
-    site.stage(&["a", "b", "c"], "second");
+    site.publish(&["a", "b", "c"], "second");
     let corrected = super::revise::revised_entries(&site.snapshot).expect("new entries");
     assert_eq!(corrected[0].was_healthy, Some(true));
     site.run(60);
@@ -429,11 +493,11 @@ fn a_deleted_operation_returns_only_for_a_new_change() {
         progress(&cluster, "a", &[]),
         RebootProgress::Deleted(vec!["first".to_owned()])
     );
-    site.unstage(&["a"]);
+    site.unpublish(&["a"]);
     assert!(
         site.decide(false).is_none(),
         "a person has rebooted one machine"
     );
-    site.stage(&["a"], "second");
+    site.publish(&["a"], "second");
     assert!(site.decide(false).is_some());
 }

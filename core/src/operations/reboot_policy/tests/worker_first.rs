@@ -1,10 +1,13 @@
-//! Tests who boots a staged change first, by policy and by command [order-by-harm].
+//! Tests who boots a pending change first, by policy and by command [order-by-harm].
 
 use super::*;
 use crate::operations::Procedure;
 use ichor_crds::conditions::reclaim::KUBERNETES_UNAVAILABLE;
-use ichor_crds::conditions::{CHANGE_FAILED, HEALTHY, change::RETRYING};
-use ichor_crds::{Acceptance, MachineRole, PreflightFinding, UnprovenChange};
+use ichor_crds::conditions::{
+    CHANGE_FAILED, HEALTHY,
+    change::{CORRECTED, RETRYING},
+};
+use ichor_crds::{Acceptance, MachineRole, PreflightFinding};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 impl Site {
@@ -15,7 +18,7 @@ impl Site {
             site.machine("a").spec.role = Some(MachineRole::ControlPlane);
             for name in ["a", "b", "c"] {
                 site.set_condition(name, HEALTHY, true, HEALTHY);
-                site.record_change(name, "machine.env");
+                site.set_section(name, "machine.env");
             }
             if !is_policy {
                 site.snapshot.operation.metadata =
@@ -25,23 +28,51 @@ impl Site {
         })
     }
 
+    /// Returns the same for the control planes `a`, `c` and `d`, and the worker `b`.
+    fn with_three_control_planes() -> [Self; 2] {
+        Self::with_one_control_plane().map(|mut site| {
+            site.machine("c").spec.role = Some(MachineRole::ControlPlane);
+            site.snapshot
+                .machines
+                .push(machine("d", "d", "controlplane"));
+            site.publish(&["d"], "first");
+            site.set_condition("d", HEALTHY, true, HEALTHY);
+            site.set_section("d", "machine.env");
+            site
+        })
+    }
+
+    /// Lets a change break a machine, which has staged the correction.
+    fn stage_repair(&mut self, name: &str) {
+        self.set_condition(name, HEALTHY, false, "Unhealthy");
+        self.set_condition(name, CHANGE_FAILED, false, RETRYING);
+        let status = self.machine(name).status.get_or_insert_default();
+        status.staged.get_or_insert_default().purpose = Some(StagePurpose::Repair);
+        status.unproven_change = Some(Box::new(UnprovenChange {
+            parts: vec!["machine.env".to_owned()],
+            staged_on: status.boot_id.clone(),
+            ..UnprovenChange::default()
+        }));
+    }
+
     fn set_condition(&mut self, name: &str, kind: &str, value: bool, reason: &str) {
         let now = self.snapshot.now;
         let machine = self.machine(name);
         let status = machine.status.get_or_insert_default();
         condition(&mut status.conditions, kind, value, reason, "", None, now);
+        // The migration fills the fields from the conditions. It would take a pending change for staged.
+        let pending = status.reboot.take();
         *machine = crate::earlier::tests::overwritten(machine);
+        machine.status.get_or_insert_default().reboot = pending;
     }
 
-    fn record_change(&mut self, name: &str, section: &str) {
+    /// Says which section the pending change of a machine edits.
+    pub(super) fn set_section(&mut self, name: &str, section: &str) {
         let now = self.snapshot.now;
         let status = self.machine(name).status.get_or_insert_default();
-        status.unproven_change = Some(Box::new(UnprovenChange {
-            parts: vec![section.to_owned()],
-            staged_on: status.boot_id.clone(),
-            recorded_at: Some(Time(now)),
-            ..UnprovenChange::default()
-        }));
+        let pending = status.reboot.get_or_insert_default();
+        pending.parts = vec![section.to_owned()];
+        pending.pending_since = Some(Time(now));
     }
 
     fn run_ichor_on(&mut self, name: &str) {
@@ -52,21 +83,23 @@ impl Site {
 }
 
 #[test]
-fn a_healthy_worker_with_the_same_change_goes_before_the_only_control_plane() {
+fn a_healthy_worker_with_the_same_change_goes_before_the_control_planes() {
     type Edit = fn(&mut Site);
     #[rustfmt::skip]
-    let cases: [(&str, Edit, &str); 11] = [
+    let cases: [(&str, Edit, &str); 13] = [
         ("the same change", |_| {}, "bac"),
         ("an unhealthy worker", |site| site.set_condition("b", HEALTHY, false, "Unhealthy"), "cab"),
-        ("a worker with another change", |site| site.record_change("b", "machine.files"), "cab"),
-        ("a worker that is not selected", |site| site.unstage(&["b"]), "ca"),
+        ("a worker with another change", |site| site.set_section("b", "machine.files"), "cab"),
+        ("a worker that is not selected", |site| site.unpublish(&["b"]), "ca"),
         ("Ichor on a worker", |site| site.run_ichor_on("b"), "cab"),
         ("Ichor on the control plane", |site| site.run_ichor_on("a"), "bca"),
-        ("no worker has the change", |site| site.record_change("a", "cluster.etcd"), "abc"),
+        ("no worker has the change", |site| site.set_section("a", "cluster.etcd"), "abc"),
         ("an unhealthy control plane", |site| site.set_condition("a", HEALTHY, false, "Unhealthy"), "abc"),
         ("a correction", |site| site.set_condition("a", CHANGE_FAILED, false, RETRYING), "abc"),
-        ("a revert", |site| site.machine("a").status.get_or_insert_default().unproven_change = None, "abc"),
-        ("two control planes", |site| site.machine("c").spec.role = Some(MachineRole::ControlPlane), "acb"),
+        ("a revert", |site| site.set_condition("a", CHANGE_FAILED, false, CORRECTED), "abc"),
+        ("two control planes", |site| site.machine("c").spec.role = Some(MachineRole::ControlPlane), "bac"),
+        ("a blocked change", |site| site.block("b"), "ca"),
+        ("a broken machine with its correction", |site| site.stage_repair("c"), "cab"),
     ];
     for (what, edit, want) in cases {
         for mut site in Site::with_one_control_plane() {
@@ -80,7 +113,7 @@ fn a_healthy_worker_with_the_same_change_goes_before_the_only_control_plane() {
 #[test]
 fn the_control_plane_waits_until_the_worker_has_stayed_healthy() {
     for mut site in Site::with_one_control_plane() {
-        site.run(6);
+        site.run(7);
         assert!(site.snapshot.status().machines[0].healthy_since.is_some());
         site.after_request = || Presence::Silence;
         site.run(60);
@@ -90,11 +123,12 @@ fn the_control_plane_waits_until_the_worker_has_stayed_healthy() {
 }
 
 #[test]
-fn the_policy_waits_for_a_worker_that_stages_a_little_later() {
+fn the_policy_waits_for_a_worker_that_reports_the_change_a_little_later() {
     let [mut site, _] = Site::with_one_control_plane();
-    site.unstage(&["b", "c"]);
+    site.unpublish(&["b", "c"]);
     site.run(2);
-    site.stage(&["b", "c"], "first");
+    site.publish(&["b", "c"], "first");
+    site.set_section("b", "machine.env");
     site.run(50);
     assert_eq!(site.reboots.concat(), "bac");
 }
@@ -111,6 +145,20 @@ fn a_worker_whose_drain_is_blocked_is_uncordoned_and_goes_later() {
         site.run(50);
         assert_eq!(site.reboots.concat(), "abc");
         assert_eq!(site.phases(), [Completed; 3]);
+    }
+}
+
+#[test]
+fn a_worker_goes_before_three_control_planes_or_after_all_of_them() {
+    for (blocks_drains, want) in [(false, "bacd"), (true, "acdb")] {
+        for mut site in Site::with_three_control_planes() {
+            site.blocks_drains = blocks_drains;
+            site.run(5);
+            site.blocks_drains = false;
+            site.run(70);
+            assert_eq!(site.reboots.concat(), want);
+            assert_eq!(site.phases(), [Completed; 4]);
+        }
     }
 }
 
@@ -200,7 +248,7 @@ fn an_upgrade_keeps_its_order() {
 fn the_plan_says_why_a_worker_goes_first() {
     for (section, want) in [("machine.env", true), ("cluster.etcd", false)] {
         let [_, mut site] = Site::with_one_control_plane();
-        site.record_change("a", section);
+        site.set_section("a", section);
         let facts = &site.snapshot;
         let cluster = facts.cluster.as_ref().expect("a cluster");
         let plan = Procedure::of(&facts.operation.spec, cluster, &facts.machines, None);
