@@ -134,9 +134,15 @@ pub fn reboot_record(machine: &TalosMachine) -> Option<&RebootRecord> {
     machine.status.as_ref()?.reboot.as_deref()
 }
 
-/// Returns the hash of the configuration that a machine gets with its next reboot by Ichor.
+/// Returns the hash of the configuration that a machine gets with its next reboot by Ichor. A
+/// blocked change may have none.
 pub fn pending_hash(machine: &TalosMachine) -> Option<&str> {
     reboot_record(machine)?.config_hash.as_deref()
+}
+
+/// Whether a change of a machine waits for a reboot, whether something blocks it or not.
+pub fn has_pending_change(machine: &TalosMachine) -> bool {
+    pending_hash(machine).or(pending_blocker(machine)).is_some()
 }
 
 /// Returns why a reboot would go without the pending change of a machine.
@@ -162,7 +168,7 @@ pub fn deliverable_change(machine: &TalosMachine) -> Option<Content> {
 
 /// Returns the ID of a machine's pending change, whether something blocks it or not.
 pub(crate) fn pending_change_id(machine: &TalosMachine) -> Option<&String> {
-    let pending = reboot_record(machine).filter(|record| record.config_hash.is_some())?;
+    let pending = reboot_record(machine).filter(|_| has_pending_change(machine))?;
     pending.change.as_ref()
 }
 

@@ -3,12 +3,12 @@
 use super::others;
 use super::process::{Process, cluster_of};
 use super::report::report;
+use super::stored::is_upgrading;
 use super::writer::Writer;
 use super::{apply, withdraw};
 use crate::Next;
 use crate::common::status::spec_changed;
 use crate::machines::{Facts, Plan, is_held_by_gate};
-use crate::operations::holds_configurations;
 use kube::ResourceExt as _;
 
 /// Carries out a plan, and returns when to reconcile the machine next.
@@ -37,7 +37,8 @@ pub async fn carry_out<W: Writer>(
         Plan::Report(plan) => report(process, facts, *plan).await,
         Plan::Configure(plan) => process.configure(facts, *plan).await,
         Plan::Bootstrap(plan) => process.bootstrap(facts, *plan).await,
-        Plan::Apply(_) | Plan::Withdraw(_) if is_upgrading(process, facts) => {
+        // An upgrade has begun since the machine was read, and the plan would undo one of its steps.
+        Plan::Apply(_) | Plan::Withdraw(_) if is_upgrading(process, &facts.machine) => {
             Ok(Next::After(process.settings().watch))
         }
         Plan::Apply(plan) => Box::pin(apply::apply(process, facts, *plan)).await,
@@ -62,13 +63,4 @@ fn is_edited(process: &impl Process, facts: &Facts) -> bool {
         return true;
     };
     spec_changed(&facts.machine, machine.object()) || spec_changed(cluster_before, cluster.object())
-}
-
-/// Whether an upgrade has begun since the machine was read. The planned configuration was rendered
-/// before that, and would undo a step of the upgrade.
-fn is_upgrading(process: &impl Process, facts: &Facts) -> bool {
-    let cluster = cluster_of(&facts.machine);
-    process.operations().iter().any(|operation| {
-        operation.spec.cluster_ref.name == cluster && holds_configurations(operation)
-    })
 }

@@ -14,10 +14,10 @@ use crate::operations::acting::{
     actor, entry_with_stop, expects_return, is_reboot, joins_as_replacement, last_power_off,
     reboot_request,
 };
-use crate::operations::awaits_endpoint;
 use crate::operations::beside::operation_on;
 use crate::operations::reboot_policy::{self, RebootProgress};
 use crate::operations::steps::Step;
+use crate::operations::{awaits_endpoint, holds_configurations};
 use crate::talos::calls::{Cause, ReadFailure};
 use ichor_crds::TalosMachine;
 use k8s_openapi::jiff::Timestamp;
@@ -62,11 +62,12 @@ pub fn facts(process: &impl Process, machine: &TalosMachine) -> Facts {
     let requests = Requests {
         is_awaited: actor
             .iter()
-            .any(|actor| expects_return(actor, operations())),
+            .any(|actor| expects_return(machine, actor, operations())),
         was_told_to_stop: stop.is_some(),
         rebooted_on: stop
             .filter(|entry| Step::Reboot.was_requested(entry))
             .and_then(|entry| entry.boot_id.clone()),
+        holds_configurations: is_upgrading(process, machine),
         is_reboot: actor.iter().any(|actor| is_reboot(actor, operations())),
         reboot: reboot_request(machine, operations().map(|operation| &**operation)),
         actor,
@@ -123,4 +124,12 @@ fn policy_reboot(process: &impl Process, machine: &TalosMachine) -> RebootProgre
         .filter(|operation| operation.spec.cluster_ref.name == name)
         .collect();
     reboot_policy::progress(&cluster, &machine.name_any(), &of_cluster)
+}
+
+/// Whether an operation changes the configurations in the cluster of a machine.
+pub fn is_upgrading(process: &impl Process, machine: &TalosMachine) -> bool {
+    let cluster = cluster_of(machine);
+    process.operations().iter().any(|operation| {
+        operation.spec.cluster_ref.name == cluster && holds_configurations(operation)
+    })
 }

@@ -22,7 +22,15 @@ pub(super) async fn step<E: Executor>(
                 .into_iter()
                 .partition(|task| needs_preflight(&facts.operation, task));
             match executor.preflight(facts, &new).await {
-                Some(report) if begun.is_empty() || new.is_empty() => return Ok(report),
+                // A machine that has asked for its change may wait for the stage of a held one.
+                Some(report)
+                    if new.is_empty()
+                        || begun
+                            .iter()
+                            .all(|task| task.entry.delivery_request.is_some()) =>
+                {
+                    return Ok(report);
+                }
                 // The preflight blocks the new machines, so finish those that have begun first.
                 Some(_) => {}
                 None => begun.append(&mut new),

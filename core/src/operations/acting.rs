@@ -3,6 +3,7 @@
 use super::conflicts::{awaits_endpoint, holds_configurations, is_over, may_act_on};
 use super::kinds::{Kind, NodeAction, Request};
 use super::reboot_policy::is_policy_reboot;
+use super::returns::is_back;
 use crate::common::accessors::waiting_reason;
 use crate::last_change::trial_record;
 use crate::machines::change::claims::affects_claim;
@@ -181,9 +182,10 @@ pub(crate) fn entry_with_stop<'a>(
         .then_some(entry)
 }
 
-/// Whether `actor` still expects its machine to return. Until the operation has failed, a machine
-/// that does not respond may just be rebooting.
+/// Whether `actor` still expects a machine to return. Until the operation has failed, or has seen the
+/// machine again, a machine that does not respond may just be rebooting.
 pub(crate) fn expects_return<'a>(
+    machine: &TalosMachine,
     actor: &Actor,
     operations: impl IntoIterator<Item = &'a Parsed<TalosOperation>>,
 ) -> bool {
@@ -193,7 +195,13 @@ pub(crate) fn expects_return<'a>(
     let operation = operations
         .into_iter()
         .find(|operation| operation.metadata.name.as_ref() == Some(name));
-    operation.is_none_or(|operation| operation.failure_reason().is_none())
+    operation.is_none_or(|operation| {
+        let has_returned = |entry: &MachineOperationStatus| {
+            machine.metadata.name.as_ref() == Some(&entry.name) && is_back(entry)
+        };
+        operation.failure_reason().is_none()
+            && !(reboots_machines(operation) && operation.entries().iter().any(has_returned))
+    })
 }
 
 /// Returns the entry of the completed power-off that has ended the last known boot of a machine

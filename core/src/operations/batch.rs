@@ -449,6 +449,7 @@ fn task(
             is_automatic: is_automatic(&facts.operation),
             skips_drain: drain::is_switched_off(cluster),
             confirmed_losses: facts.operation.spec.confirm_data_loss.clone(),
+            is_paused: [cluster.spec.paused, machine.spec.paused].contains(&Some(true)),
             delivery_id: format!("{attempt_id}-{version}"),
             attempt_id,
             must_settle,

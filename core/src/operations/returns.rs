@@ -19,7 +19,7 @@ pub fn last_returned(operation: &TalosOperation) -> Vec<String> {
         .collect()
 }
 
-fn is_back(entry: &MachineOperationStatus) -> bool {
+pub(super) fn is_back(entry: &MachineOperationStatus) -> bool {
     let is_uncordoning = entry.step.as_deref() == Some(Step::Uncordon.id());
     entry.phase == Completed || (entry.phase == InProgress && is_uncordoning)
 }

@@ -9,7 +9,9 @@ use crate::machines::change::proofs::Proofs;
 pub(crate) fn without_shared_parts(mut tasks: Vec<Task>, proofs: &Proofs) -> Vec<Task> {
     let mut begun: Vec<Content> = Vec::new();
     tasks.retain(|task| {
-        let Some(change) = deliverable_change(&task.machine).filter(|_| task.reboots()) else {
+        // Whole sections are reported without their values, so no proof would ever match them.
+        let pending = deliverable_change(&task.machine).filter(|_| task.reboots());
+        let Some(change @ Content::Parts(_)) = pending else {
             return true;
         };
         let unproven = proofs.unproven(&change, task.machine.spec.role);

@@ -17,7 +17,7 @@ use ichor_core::config::consequences::{old_node, warning};
 use ichor_core::config::lifetime::Lifetime;
 use ichor_core::config::untried::ADVICE;
 use ichor_core::git::pruned;
-use ichor_core::last_change::pending_hash;
+use ichor_core::last_change::has_pending_change;
 use ichor_core::talos::readyz::silence_warning;
 use ichor_crds::conditions::READY;
 use ichor_crds::{Acceptance, RiskyChange, TalosCluster, TalosMachine};
@@ -65,7 +65,7 @@ impl Pending {
             // A machine that has not converged may still need any of the accepted entries, and its
             // status does not say which. Keep them all. A pending change needs its entries until the
             // reboot, also while the status offers only `stage` or `tryAgain` [send-with-reboot].
-            if pending_hash(machine).is_some()
+            if has_pending_change(machine)
                 || (awaiting_acceptance.is_empty() && !is_converged(machine))
             {
                 accept.extend(accepted.iter().cloned());

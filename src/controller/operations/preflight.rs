@@ -60,7 +60,7 @@ pub async fn check(
             &*machines,
             cluster,
             facts.now,
-            context.services.claim_limits,
+            context.services.claim_limits.for_operations(),
         ),
         proofs: context.proofs(operation_facts),
         ..Readings::default()

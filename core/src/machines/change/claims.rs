@@ -9,6 +9,7 @@ use super::text::try_again;
 use crate::MachineExt as _;
 use crate::common::time::elapsed;
 use crate::last_change::{ChangeState, Content, LastChange};
+use crate::machines::SETTLES_PER_TRIAL;
 use crate::talos::membership::{health, is_powered_off};
 use ichor_crds::{MachineRole, RiskyChange, StagePurpose, TalosCluster, TalosMachine, Verdict};
 use k8s_openapi::jiff::Timestamp;
@@ -61,6 +62,16 @@ impl ClaimLimits {
         settle: Duration::from_mins(1),
         overdue: Duration::from_mins(30),
     };
+
+    /// An operation waits a little longer before its drain. By then, the other machines have been read,
+    /// and report their change as blocked, so that none is drained in vain.
+    #[must_use]
+    pub fn for_operations(self) -> Self {
+        Self {
+            overdue: self.overdue.saturating_add(SETTLES_PER_TRIAL * self.settle),
+            ..self
+        }
+    }
 }
 
 /// Returns the claims of the approved `machines`, except those that a person has ended with `tryAgain`.

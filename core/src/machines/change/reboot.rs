@@ -122,7 +122,6 @@ pub(crate) fn publish(
     update: &Update,
     blocker: Option<&str>,
 ) {
-    let hash = update.rendered.hash();
     let change = pending_id(facts, update);
     let record = status.reboot.get_or_insert_default();
     if record.recorded_at.is_none() || has_rebooted(record, facts) {
@@ -131,10 +130,12 @@ pub(crate) fn publish(
         record.recorded_at = None;
         record.accepted_at = None;
     }
-    if record.config_hash.as_deref() != Some(hash) {
+    // The hash also says that the configuration has all its acceptances.
+    let hash = blocker.is_none().then(|| update.rendered.hash().to_owned());
+    if record.config_hash != hash || record.change.as_ref() != Some(&change) {
         record.pending_since = Some(Time(truncate_to_seconds(facts.now)));
     }
-    record.config_hash = Some(hash.to_owned());
+    record.config_hash = hash;
     record.change = Some(change);
     (record.parts, _) = Content::NOTHING.followed_by(update).into_stored();
     record.blocked_by = blocker.map(|cause| bounded(cause, EXPLANATION_MAX));

@@ -104,7 +104,7 @@ impl fmt::Display for Actor {
 pub struct Requests {
     /// The request that acts on the machine.
     pub actor: Option<Actor>,
-    /// Whether there is an `actor`, and it has not failed.
+    /// Whether there is an `actor`, and it has neither failed nor seen the machine come back.
     pub is_awaited: bool,
     /// Whether the `actor` has recorded a call that stops the machine, such as a reboot or a reset.
     pub was_told_to_stop: bool,
@@ -124,6 +124,8 @@ pub struct Requests {
     pub restore_awaits_endpoint: bool,
     /// The name of an operation that is working on another control plane.
     pub operation_beside: Option<String>,
+    /// Whether an operation changes the configurations of the cluster itself, as a CA rotation does.
+    pub holds_configurations: bool,
     /// Whether the `actor` is a reboot or an upgrade of Talos.
     pub is_reboot: bool,
     /// Whether an operation is about to reboot the machine.

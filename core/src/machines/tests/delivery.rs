@@ -130,7 +130,9 @@ fn a_pending_change_is_blocked_by_a_lasting_cause_but_not_by_a_pause() {
         let mut facts = member(pending(), "", ENV);
         change(&mut facts);
         let machine = reconciled(&facts);
-        assert!(pending_hash(&machine).is_some(), "{what}");
+        assert!(crate::last_change::has_pending_change(&machine), "{what}");
+        // Release 0.11.0 would take a change with a hash for accepted.
+        assert_eq!(pending_hash(&machine).is_none(), is_blocked, "{what}");
         assert_eq!(pending_blocker(&machine).is_some(), is_blocked, "{what}");
         let freed = reconciled(&member(machine, "", ENV));
         assert_eq!(pending_blocker(&freed), None, "{what}");

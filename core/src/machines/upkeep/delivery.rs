@@ -5,7 +5,7 @@ use super::staging::has_reason;
 use crate::common::time::elapsed;
 use crate::machines::change::reboot::is_reboot_recorded;
 use crate::machines::hold::{Hold, Outlook};
-use crate::machines::{Facts, SETTLES_PER_TRIAL, Settings};
+use crate::machines::{Facts, SETTLES_PER_TRIAL, Settings, configures_machines};
 use ichor_crds::text::bounded;
 use ichor_crds::{Delivery, DeliveryOutcome, EXPLANATION_MAX, StageState, TalosMachineStatus};
 
@@ -75,7 +75,9 @@ fn respond_finally(
     settings: &Settings,
 ) {
     let cause = hold.map(|hold| hold.message.as_str());
-    let (outcome, message) = match &status.staged {
+    // Ichor cannot withdraw anything from a machine whose configuration it no longer manages.
+    let is_managed = facts.cluster.iter().all(configures_machines);
+    let (outcome, message) = match status.staged.as_ref().filter(|_| is_managed) {
         None => (DeliveryOutcome::Without, cause),
         Some(staged)
             if staged.state == StageState::Saved && has_reason(facts, staged, hold, settings) =>

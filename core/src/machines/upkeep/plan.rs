@@ -10,15 +10,15 @@ use super::{confirmation, delivery};
 use crate::Next;
 use crate::common::time::truncate_to_seconds;
 use crate::config::configuration::{Rendered, Update};
-use crate::last_change::{pending_hash, staged_hash};
+use crate::last_change::{has_pending_change, pending_hash, staged_hash};
 use crate::machines::change::reboot::{is_published, publish, unpublish};
-use crate::machines::change::record::record_update;
+use crate::machines::change::record::{record_update, record_withdrawal};
 use crate::machines::change::send::Mode;
-use crate::machines::change::stage::note_stage;
+use crate::machines::change::stage::{has_lost_stage, note_stage};
 use crate::machines::health::readiness::unhealthy_hold;
 use crate::machines::hold::{Hold, Outlook, set_ready};
 use crate::machines::status::report::{Report, report};
-use crate::machines::{Comparison, DryRun, Facts, Settings};
+use crate::machines::{Comparison, DryRun, Facts, Settings, configures_machines};
 use crate::talos::calls::Answer;
 use crate::talos::membership::has_joined;
 use ichor_crds::conditions::machine as reason;
@@ -116,12 +116,18 @@ pub(in crate::machines) fn decide<C>(
         return Change::None(Box::new(staged(facts, update, purpose, health, settings).1));
     }
     if staged_hash(&facts.machine).is_some() {
-        let report = report_without_call(facts, &step, health, settings);
+        let mut report = report_without_call(facts, &step, health, settings);
         let hold = match &step {
             Step::Wait(hold) => Some(hold),
             _ => None,
         };
         if staging::must_withdraw(&report.status, facts, hold, settings) {
+            // A person has replaced Ichor's stage, and a withdrawal would erase that of the person.
+            if has_lost_stage(facts) {
+                record_withdrawal(&mut report.status, facts, settings);
+                report.next = Next::After(settings.watch);
+                return Change::None(Box::new(report));
+            }
             let plan = staging::withdrawal(facts, to, report, settings);
             return Change::Withdraw(Box::new(plan));
         }
@@ -171,7 +177,7 @@ fn at_rest(facts: &Facts, health: Option<&Hold>, settings: &Settings) -> Report 
             delivery::respond_to_hold(status, facts, hold, settings);
         }
         Some(_) | None => {
-            if facts.upkeep.is_some() {
+            if facts.upkeep.is_some() || !facts.cluster.iter().all(configures_machines) {
                 unpublish(status);
             }
             delivery::respond_without_change(status, facts, settings);
@@ -215,7 +221,7 @@ pub(super) fn report_hold(
         Some(_) => {}
         None => {
             if let Some(record) = &mut status.reboot
-                && record.config_hash.is_some()
+                && has_pending_change(&facts.machine)
                 && let Some(cause) = blocker
             {
                 record.blocked_by = Some(bounded(cause, EXPLANATION_MAX));

@@ -8,7 +8,7 @@ use crate::earlier::change::may_have_inherited_change;
 use crate::machines::change::acceptance::accept_command;
 use crate::machines::change::reboot::{pending_id, was_requested};
 use crate::machines::hold::Hold;
-use crate::machines::{Facts, RebootProgress, Settings, is_rolling};
+use crate::machines::{Actor, Facts, RebootProgress, Settings, is_rolling};
 use crate::talos::membership::has_joined;
 use crate::{HasConditions as _, MachineExt as _};
 use ichor_crds::conditions::{ETCD_HAS_LEADER, machine as reason};
@@ -173,8 +173,15 @@ fn reboot_required(
     };
     let name = name_in_command(facts);
     let namespace = facts.machine.namespace().unwrap_or_default();
+    // Admission refuses another reboot while an operation still waits for this machine.
+    let cancel = match &facts.requests.actor {
+        Some(Actor::Operation(operation)) if !facts.is_with_reboot_policy() => {
+            format!("ichor operation cancel {operation} -n {namespace}, and then ")
+        }
+        Some(_) | None => String::new(),
+    };
     let text = format!(
-        "{why}: ichor machine reboot {name} -n {namespace}. Changed settings: {}",
+        "{why}: {cancel}ichor machine reboot {name} -n {namespace}. Changed settings: {}",
         update.changed_paths()
     );
     Hold::person(reason::REBOOT_REQUIRED, text).with_recheck(settings.probe)

@@ -8,7 +8,7 @@ use crate::config::assessment::is_install_disk;
 use crate::config::configuration::{Rendered, Update};
 use crate::config::risks;
 use crate::last_change::{
-    ChangeState, has_failed_try, pending_hash, reboot_record, staged_hash, unproven_content,
+    ChangeState, has_failed_try, has_pending_change, reboot_record, staged_hash, unproven_content,
 };
 use crate::machines::change::contact::{Arrival, arrival};
 use crate::machines::change::reboot::{
@@ -89,7 +89,7 @@ fn change<'a>(facts: &'a Facts, settings: &Settings) -> Step<'a> {
     };
     if update.differences.is_empty() {
         // Half of a commit may look like the revert of a pending change [whole-commits].
-        if pending_hash(&facts.machine).is_some()
+        if has_pending_change(&facts.machine)
             && let Some(hold) = commit::pending_edits_hold(facts)
         {
             return Step::Wait(hold);

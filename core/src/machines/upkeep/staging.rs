@@ -92,6 +92,7 @@ pub(super) fn must_withdraw(
     let may_send = facts.upkeep.is_some()
         && matches!(stage, Some("running" | "booting"))
         && facts.paused().is_none()
+        && !facts.requests.holds_configurations
         && !is_stopping
         && !is_in_try;
     may_send && !has_reason(facts, staged, hold, settings)

@@ -2,7 +2,7 @@
 
 use super::declaration::{Kind, Scope, Verb};
 use super::{Cluster, Planner, rollout, with_drain};
-use crate::last_change::pending_hash;
+use crate::last_change::has_pending_change;
 use crate::operations::steps::{Step, Terms};
 use ichor_crds::{MachineOperationStatus, RollingReboot, TalosMachine};
 
@@ -17,7 +17,7 @@ pub(super) fn kind(block: &RollingReboot) -> Kind<'_> {
 impl Planner for &RollingReboot {
     fn batches<'a>(&self, cluster: &Cluster<'a>) -> Vec<Vec<&'a TalosMachine>> {
         rollout::batches(cluster, self.max_unavailable, |machine| {
-            self.only_required != Some(true) || pending_hash(machine).is_some()
+            self.only_required != Some(true) || has_pending_change(machine)
         })
     }
 

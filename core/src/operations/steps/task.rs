@@ -76,6 +76,8 @@ pub struct Terms {
     pub upgrade: Option<Box<UpgradeGoal>>,
     /// The machine is rebooted only if that activates its pending change.
     pub only_required: bool,
+    /// The machine or its cluster is paused, so Ichor sends it no configuration.
+    pub is_paused: bool,
     /// The ID for a new request to stage that change. No earlier request has had it.
     pub delivery_id: String,
     /// Set if the reboot policy has started the operation.

@@ -139,7 +139,7 @@ fn with_staged_edit(edit: Value) -> World {
 fn a_staged_edit_stays_held_if_its_machine_dies_and_the_rest_is_reverted() {
     let mut world = with_staged_edit(Value::Kills);
     for event in [
-        Event::Deliver(3),
+        Event::Reboot(3),
         Event::Edit(Setting::Label, Value::Absent),
         Event::Rolling(true),
     ] {
@@ -163,20 +163,21 @@ fn a_staged_edit_does_not_release_the_value_that_the_machine_still_runs() {
 }
 
 #[test]
-fn a_person_reboots_stuck_control_planes_into_their_correction() {
+fn a_person_reboots_two_stuck_control_planes_into_their_correction() {
     let mut world = World::of_size(0, Size::outside(3, 0));
-    for event in [
-        Event::Edit(Setting::Env, Value::Stalls),
-        Event::Stage,
-        Event::PowerCut,
-        Event::Edit(Setting::Env, Value::Good),
-    ] {
+    for event in [Event::Edit(Setting::Env, Value::Stalls), Event::Stage] {
         world.happen(event);
-        world.run(LONG);
+        world.run(2);
     }
-    assert_eq!(world.broken(), [0, 1, 2]);
-    world.converge();
+    world.happen(Event::Reboot(0));
+    world.happen(Event::Reboot(1));
+    world.run(LONG);
+    assert_eq!(world.broken(), [0, 1]);
+    world.happen(Event::Edit(Setting::Env, Value::Good));
+    world.run(LONG);
+    world.happen(Event::PowerCut);
     assert_eq!(world.broken(), [0; 0]);
+    world.converge();
 }
 
 /// Runs the schedule of a seed.

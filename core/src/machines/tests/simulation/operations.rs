@@ -256,7 +256,7 @@ impl World {
                 &machines,
                 &self.cluster,
                 self.now(),
-                controller::LIMITS.claim_limits(),
+                controller::LIMITS.claim_limits().for_operations(),
             ),
             proofs: self.memory.proofs("prod"),
             ..Readings::default()

@@ -142,9 +142,7 @@ fn what_a_lost_machine_boots_right_after_its_repair_stays_held() {
         Do(Edit(Name, Sickens)),
         Run(1),
         Do(Repair),
-        Run(2),
-        Do(Repair),
-        Run(7),
+        Run(9),
         Do(Edit(Env, Good)),
         Run(1),
     ]);

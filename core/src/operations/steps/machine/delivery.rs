@@ -7,11 +7,13 @@
 use crate::MachineExt as _;
 use crate::common::text::{LINE_MAX, shorten};
 use crate::common::time::elapsed;
-use crate::last_change::{is_trying, pending_change_id, pending_hash, staged_record};
+use crate::last_change::{
+    has_pending_change, is_trying, pending_change_id, pending_hash, staged_record,
+};
 use crate::operations::steps::Step;
 use crate::operations::steps::error::StepError;
 use crate::operations::steps::task::{Progress, State, Task};
-use ichor_crds::conditions::machine::CHANGE_PENDING;
+use ichor_crds::conditions::machine::{CHANGE_PENDING, PAUSED};
 use ichor_crds::{
     Delivery, DeliveryOutcome, DeliveryRequest, MachineOperationStatus, StagePurpose,
 };
@@ -63,13 +65,25 @@ pub(super) fn interim_progress<F>(
     }
 }
 
+/// Waits for the end of a pause that keeps Ichor from confirming or withdrawing a staged configuration.
+pub(super) fn require_unpaused(task: &Task) -> Result<(), StepError> {
+    let has_open_stage = staged_record(&task.machine)
+        .is_some_and(|staged| staged.purpose != Some(StagePurpose::Repair))
+        && !has_outcome(task, DeliveryOutcome::Staged);
+    if task.reboots() && task.terms.is_paused && has_open_stage {
+        let text = "the machine has a staged configuration, and it or its cluster is paused";
+        return Err(StepError::wait(PAUSED, text));
+    }
+    Ok(())
+}
+
 /// Whether the machine has a change that may need the reboot, or has had one at the preflight checks.
 /// A machine in try mode cannot respond, and a person may reboot it in order to end the try.
 fn needs_request(task: &Task) -> bool {
     let machine = &task.machine;
     let may_have_change = task.entry.delivery_request.is_some()
         || task.entry.change.is_some()
-        || pending_hash(machine).is_some()
+        || has_pending_change(machine)
         || staged_record(machine).is_some()
         || (machine.config_hash().is_some() && machine.config_hash() != machine.applied_hash());
     may_have_change && !is_trying(machine)
@@ -120,7 +134,9 @@ pub(super) fn note_outcome(task: &Task, entry: &mut MachineOperationStatus) {
     } else {
         let cause = response(task).and_then(|response| response.message.as_deref());
         entry.change = None;
-        entry.skipped_change = cause.map(|cause| shorten(cause, LINE_MAX));
+        entry.skipped_change = cause
+            .filter(|_| has_pending_change(&task.machine))
+            .map(|cause| shorten(cause, LINE_MAX));
     }
 }
 

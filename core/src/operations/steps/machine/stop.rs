@@ -3,6 +3,7 @@
 //! The steps that lead up to the call run these checks, too, so that no Node is drained for a
 //! machine that may not stop.
 
+use super::delivery::require_unpaused;
 use super::members::{may_power_off, may_reboot, member_to_remove};
 use crate::cluster::etcd::Etcd;
 use crate::last_change::is_trying;
@@ -23,6 +24,7 @@ pub(super) fn require_stoppable(
 ) -> Result<(), StepError> {
     require_stage(report)?;
     require_verdict(task)?;
+    require_unpaused(task)?;
     etcd.map_or(Ok(()), |etcd| require_quorum(task, etcd))
 }
 
