@@ -2,7 +2,6 @@
 //! [send-with-reboot]. At rest, the next boot of a machine has its running configuration.
 
 use super::delivery;
-use crate::Next;
 use crate::config::configuration::Update;
 use crate::earlier::change::parts_of_inherited_id;
 use crate::last_change::{ChangeState, ID_LENGTH, reboot_record, staged_record, unproven_content};
@@ -16,6 +15,7 @@ use crate::machines::change::verdict::{has_stayed_healthy, is_broken};
 use crate::machines::hold::{Hold, Outlook};
 use crate::machines::{Facts, Report, Settings};
 use crate::talos::membership::is_healthy;
+use crate::{MachineExt as _, Next};
 use ichor_crds::{
     Acceptance, DeliveryOutcome, StagePurpose, StageState, StagedRecord, TalosMachineStatus,
 };
@@ -152,6 +152,7 @@ pub fn may_be_in_foreign_try(facts: &Facts) -> bool {
     staged.config_hash == update.rendered.hash()
         && !has_lost_stage(facts)
         && !current_ids.contains(id)
+        && running_hash(facts) != facts.machine.applied_hash()
 }
 
 /// Plans a withdrawal. `report` is that of a machine that gets no call.
