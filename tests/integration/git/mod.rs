@@ -286,6 +286,10 @@ async fn a_wait_for_a_window_is_healthy_and_one_for_a_person_is_not() -> Result<
     worker.power_off();
     git.machines_say("in patch truth-reboot has failed").await?;
     git.has_failed("TalosMachine").await?;
+
+    // The upgrade skips the worker, and fails on the control plane.
+    git.cluster.fleet.node("truth-cp")?.fail_next_install();
+    git.file(&worker.uuid().to_lowercase())?["spec"]["upgradeHold"] = json!("it is down");
     remove(&mut git.file("truth")?["spec"], "maintenanceWindows");
     git.commit().await?;
     git.has_failed("TalosCluster").await
