@@ -11,8 +11,8 @@ use crate::machines::{
     reboot_since,
 };
 use crate::operations::acting::{
-    actor, entry_with_stop, expects_return, is_reboot, joins_as_replacement, last_power_off,
-    reboot_request,
+    actor, entry_with_stop, expects_return, has_batch, is_reboot, joins_as_replacement,
+    last_power_off, reboot_request,
 };
 use crate::operations::beside::operation_on;
 use crate::operations::reboot_policy::{self, RebootProgress};
@@ -68,6 +68,7 @@ pub fn facts(process: &impl Process, machine: &TalosMachine) -> Facts {
             .filter(|entry| Step::Reboot.was_requested(entry))
             .and_then(|entry| entry.boot_id.clone()),
         holds_configurations: is_upgrading(process, machine),
+        is_in_batch: actor.iter().any(|actor| has_batch(actor, operations())),
         is_reboot: actor.iter().any(|actor| is_reboot(actor, operations())),
         reboot: reboot_request(machine, operations().map(|operation| &**operation)),
         actor,

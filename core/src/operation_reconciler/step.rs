@@ -3,7 +3,7 @@
 use super::{Executor, record_and_send};
 use crate::operations::beside::{awaited_change, pending_control_plane_task};
 use crate::operations::preflight::needs_preflight;
-use crate::operations::steps::{Lock, Progress, Task, pull};
+use crate::operations::steps::{Lock, Progress, Task, delivery, pull};
 use crate::operations::unproven::without_shared_parts;
 use crate::operations::{
     Halt, Kind, OperationFacts, Plan, Report, Request, Start, Turn, conclude, halted, next,
@@ -125,6 +125,7 @@ async fn run_under_lock<E: Executor>(
     facts: &OperationFacts,
     mut tasks: Vec<Task>,
 ) -> anyhow::Result<(Vec<Progress<E::Fresh>>, Option<E::Lock>)> {
+    delivery::limit_live_checks(&mut tasks);
     let mut progress = Vec::new();
     let mut lock = None;
     if tasks.iter().any(|task| task.lock() == Lock::Required) {

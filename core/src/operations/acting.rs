@@ -14,10 +14,11 @@ use crate::talos::calls::Method;
 use crate::{MachineExt as _, OperationExt as _, Parsed};
 use ichor_crds::conditions::machine::CHANGE_PENDING;
 use ichor_crds::{
-    DeliveryRequest, MachineOperationPhase, MachineOperationStatus, MachineReclaim, TalosMachine,
-    TalosOperation, is_copied,
+    MachineOperationPhase, MachineOperationStatus, MachineReclaim, TalosMachine, TalosOperation,
+    is_copied,
 };
 use kube::ResourceExt;
+use std::collections::BTreeSet;
 
 /// Whether the machine is the new control plane in an unfinished replacement, and joins etcd before
 /// the old control plane leaves.
@@ -98,6 +99,23 @@ fn reboots_machines(operation: &TalosOperation) -> bool {
     )
 }
 
+/// Whether `actor` has several machines in progress.
+pub(crate) fn has_batch<'a>(
+    actor: &Actor,
+    operations: impl IntoIterator<Item = &'a Parsed<TalosOperation>>,
+) -> bool {
+    let Actor::Operation(name) = actor else {
+        return false;
+    };
+    operations
+        .into_iter()
+        .filter(|operation| operation.metadata.name.as_ref() == Some(name))
+        .flat_map(|operation| operation.entries())
+        .filter(|entry| entry.phase == MachineOperationPhase::InProgress)
+        .nth(1)
+        .is_some()
+}
+
 /// Returns what an operation has stored just before the reboot of a machine [send-with-reboot].
 pub(crate) fn reboot_request<'a>(
     machine: &TalosMachine,
@@ -129,22 +147,27 @@ pub(crate) fn reboot_request<'a>(
     request
 }
 
-/// Returns the names of the machines whose pending change an operation asks for.
+/// Returns the names of the machines whose pending change an operation may ask for, or may just have.
 pub fn awaited_deliveries(operation: &TalosOperation) -> Vec<String> {
     let entries = operation.entries().iter();
     entries
-        .filter(|entry| entry.delivery_request.is_some())
+        .filter(|entry| {
+            entry.phase == MachineOperationPhase::InProgress && entry.recorded_at.is_none()
+        })
         .map(|entry| entry.name.clone())
         .collect()
 }
 
-/// Whether an update of a TalosOperation, from `before` to `now`, makes or ends such a request.
+/// Whether an update of a TalosOperation, from `before` to `now`, makes such a request, or ends the last one.
 pub fn affects_deliveries(before: &TalosOperation, now: &TalosOperation) -> bool {
-    fn requests(operation: &TalosOperation) -> impl Iterator<Item = &DeliveryRequest> {
+    fn requests(operation: &TalosOperation) -> BTreeSet<&String> {
         let entries = operation.entries().iter();
-        entries.filter_map(|entry| entry.delivery_request.as_ref())
+        entries
+            .filter_map(|entry| Some(&entry.delivery_request.as_ref()?.id))
+            .collect()
     }
-    !requests(before).eq(requests(now))
+    let (before, now) = (requests(before), requests(now));
+    !now.is_subset(&before) || (now.is_empty() && !before.is_empty())
 }
 
 /// Whether an update of a TalosMachine, from `before` to `now`, may let a reboot go on.

@@ -128,6 +128,8 @@ pub struct Requests {
     pub holds_configurations: bool,
     /// Whether the `actor` is a reboot or an upgrade of Talos.
     pub is_reboot: bool,
+    /// Whether an operation has this machine in progress together with others.
+    pub is_in_batch: bool,
     /// Whether an operation is about to reboot the machine.
     pub reboot: RebootRequest,
 }

@@ -126,7 +126,12 @@ pub(crate) fn report(
     let reboot = &facts.requests.reboot;
     let is_delivering =
         reboot.delivery.is_some() || (reboot.recorded_on.is_some() && state == ChangeState::Staged);
-    let delivery_poll = is_delivering.then_some(settings.watch);
+    // A batch may have thousands of machines, and shares no unproven part.
+    let delivery_poll = is_delivering.then_some(if facts.requests.is_in_batch {
+        settings.recheck
+    } else {
+        settings.watch
+    });
     let earlier_deadlines = [
         edits_end_in,
         delivery_poll,

@@ -44,7 +44,7 @@ pub(crate) use declaration::{Declaration, Purpose};
 pub(super) use effect::has_finished_reboot;
 pub use error::StepError;
 pub(crate) use kubernetes::{ApplyManifests, CheckApis, Prepare, Update};
-pub(super) use machine::delivery;
+pub(crate) use machine::delivery;
 pub(crate) use machine::{ADVICE_IF_MACHINE_STAYS_DOWN, ADVICE_IF_TALOS_HANGS, always_drains};
 pub(crate) use reader::Proof;
 pub use reader::{

@@ -19,6 +19,10 @@ use ichor_crds::{
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
+/// Maximum number of machines whose objects one reconcile renders again. A reading is good for only a few
+/// seconds, so the checks of further machines would be in vain.
+const LIVE_CHECKS_MAX: usize = 16;
+
 const STAGING: &str = "Ichor stages the pending change";
 
 /// Returns the progress to store until the machine may reboot. `None` means that it may.
@@ -107,6 +111,15 @@ pub(super) fn needs_live_check(task: &Task) -> bool {
     let purpose = staged_record(&task.machine).and_then(|staged| staged.purpose);
     has_outcome(task, DeliveryOutcome::Staged)
         && (task.terms.policy_reboot.is_some() || purpose == Some(StagePurpose::Reboot))
+}
+
+/// Leaves the live checks beyond [`LIVE_CHECKS_MAX`] to later reconciles.
+pub(crate) fn limit_live_checks(tasks: &mut Vec<Task>) {
+    let mut checks = 0;
+    tasks.retain(|task| {
+        checks += usize::from(needs_live_check(task));
+        checks <= LIVE_CHECKS_MAX || !needs_live_check(task)
+    });
 }
 
 /// Whether the machine is about to boot another configuration than the preflight checks have judged.

@@ -4,7 +4,7 @@ mod absence;
 mod clean_up;
 mod delete_machine;
 mod delete_node;
-pub(in crate::operations) mod delivery;
+pub(crate) mod delivery;
 mod drain;
 mod evacuate;
 mod install;
