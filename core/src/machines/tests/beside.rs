@@ -173,7 +173,7 @@ fn a_reboot_waits_for_a_change_only_until_its_verdict() {
         facts.machine.status = Some(reported(&facts).status);
         facts.machine
     };
-    for (what, kind, first, want) in [
+    let cases = vec![
         ("on trial", "reboot", on_trial(0, true), true),
         ("not judged yet", "reboot", on_trial(10, true), true),
         ("overdue", "reboot", on_trial(30, true), false),
@@ -183,7 +183,8 @@ fn a_reboot_waits_for_a_change_only_until_its_verdict() {
         ("settled", "reboot", joined("controlplane"), false),
         ("a removal", "remove", on_trial(0, true), false),
         ("a power-off", "powerOff", on_trial(0, true), false),
-    ] {
+    ];
+    for (what, kind, first, want) in cases {
         assert_eq!(waits(&on_second(kind), &first), want, "{what}");
     }
 }

@@ -38,7 +38,7 @@ fn only_a_machine_that_has_stayed_healthy_with_a_part_proves_it() {
     let failed = judged(sick(changed(SYSCTL), SYSCTL, SYSCTL));
     let mut reverted = member(changed(ENV), "", "");
     upkeep::upkeep(&mut reverted).staged = Some("hash".to_owned());
-    for (what, facts, patch, want) in vec![
+    let cases = vec![
         ("passed", member(changed(SYSCTL), SYSCTL, SYSCTL), SYSCTL, true),
         ("on trial", on_trial, SYSCTL, false),
         ("undone", member(changed(SYSCTL), "", SYSCTL), SYSCTL, false),
@@ -47,7 +47,8 @@ fn only_a_machine_that_has_stayed_healthy_with_a_part_proves_it() {
         ("reverted before its boot", reverted, ENV, false),
         ("just booted", booted(Duration::ZERO), ENV, false),
         ("settled", booted(SETTINGS.settle), ENV, true),
-    ] {
+    ];
+    for (what, facts, patch, want) in cases {
         let mut proofs = Proofs::default();
         proofs.note_reading(&facts, &SETTINGS);
         let is_proven = |role| proofs.unproven(&content(patch), Some(role)).is_empty();

@@ -178,7 +178,7 @@ impl Case {
                 }
                 "earlier" => status.staged.get_or_insert_default().config_hash = "old".to_owned(),
                 "withdrawing" => {
-                    status.staged.get_or_insert_default().state = StageState::Withdrawing
+                    status.staged.get_or_insert_default().state = StageState::Withdrawing;
                 }
                 "trying" => status.network_try = Some(Box::default()),
                 outcome => status.delivery = object(json!({"request": "1", "outcome": outcome})),

@@ -10,6 +10,9 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Waker};
 
+/// A reconcile that has begun.
+type Reconcile<'a> = Pin<Box<dyn Future<Output = ()> + 'a>>;
+
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Work {
     Machine(usize),
@@ -69,7 +72,7 @@ impl World {
             }
         }
         let shared = &Mutex::new(self);
-        let mut running: Vec<(Work, Pin<Box<dyn Future<Output = ()>>>)> = Vec::new();
+        let mut running: Vec<(Work, Reconcile<'_>)> = Vec::new();
         while !queue.is_empty() || !running.is_empty() {
             let mut world = shared.lock().expect("no earlier panic");
             // One object is never reconciled twice at once.
