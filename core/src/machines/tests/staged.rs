@@ -156,6 +156,7 @@ fn a_pending_change_repeats_its_dry_run_only_before_it_is_sent() {
 fn a_stage_is_withdrawn_when_it_has_lost_its_reason() {
     fn try_by_hand(facts: &mut Facts) {
         facts.upkeep = member(changed(ENV), SYSCTL, ENV).upkeep;
+        running(facts).configuration.get_or_insert_default().hash = "by hand".to_owned();
     }
     let rows: [(&str, Change, &str); 17] = [
         ("the request has ended", |_| (), "withdraw"),

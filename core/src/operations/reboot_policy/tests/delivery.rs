@@ -9,6 +9,7 @@ use crate::operations::unproven::without_shared_parts;
 use crate::operations::{Halt, halted};
 use ichor_crds::DeliveryOutcome::{Staged, Waiting, Without};
 use ichor_crds::{MachineRole, PreflightFinding, RollingReboot, TalosMachineStatus};
+use ichor_machineconfig::Part;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 /// Who has asked for the rolling reboot.
@@ -216,13 +217,20 @@ fn a_batch_that_shares_an_unproven_part_begins_with_one_machine() {
         entry.batch = Some(1);
     }
     for (of_b, proven_by, want) in [
-        ("machine.env", None, "a"),
-        ("machine.env", Some(MachineRole::ControlPlane), "a"),
-        ("machine.env", Some(MachineRole::Worker), "abc"),
-        ("machine.files", None, "ab"),
+        (1, None, "a"),
+        (1, Some(MachineRole::ControlPlane), "a"),
+        (1, Some(MachineRole::Worker), "abc"),
+        (2, None, "ab"),
     ] {
-        for (name, section) in [("a", "machine.env"), ("b", of_b), ("c", "machine.env")] {
-            site.set_section(name, section);
+        for (name, place) in [("a", 1), ("b", of_b), ("c", 1)] {
+            let part = Part {
+                path: "machine.env".to_owned(),
+                place,
+                before: None,
+                after: Some(place),
+            };
+            let status = site.machine(name).status.get_or_insert_default();
+            status.reboot.get_or_insert_default().parts = vec![part.to_string()];
         }
         let mut proofs = Proofs::default();
         if proven_by.is_some() {

@@ -67,7 +67,7 @@ impl Site {
     }
 
     /// Says which section the pending change of a machine edits.
-    pub(super) fn set_section(&mut self, name: &str, section: &str) {
+    fn set_section(&mut self, name: &str, section: &str) {
         let now = self.snapshot.now;
         let status = self.machine(name).status.get_or_insert_default();
         let pending = status.reboot.get_or_insert_default();
