@@ -74,6 +74,8 @@ pub const LINK_MISSING: &str = "LinkMissing";
 pub const OUTSIDE_SUBNETS: &str = "OutsideSubnets";
 /// A volume in the configuration of a TalosMachine has failed or is missing. It holds nothing. Only present while it is true.
 pub const VOLUME_FAILED: &str = "VolumeFailed";
+/// A TalosMachine or its kubelet has restarted three times or more, without a quiet time in between. Only present while it is true.
+pub const KEEPS_RESTARTING: &str = "KeepsRestarting";
 /// The message lists the Nodes of a TalosCluster that are short of disk space, separated by commas. Only present while it is true.
 pub const DISK_PRESSURE: &str = "DiskPressure";
 /// A TalosOperation has failed to pull an image for five minutes, and keeps trying. Only present while it is true.
@@ -131,6 +133,14 @@ pub mod volume {
     pub const VOLUME_FAILED: &str = "VolumeFailed";
     /// The volumes cannot be read.
     pub const VOLUMES_NOT_READ: &str = "VolumesNotRead";
+}
+
+/// Reasons of the condition `KeepsRestarting`.
+pub mod restart {
+    /// The machine keeps booting, and no operation explains that.
+    pub const UNEXPLAINED_BOOTS: &str = "UnexplainedBoots";
+    /// The kubelet keeps exiting, and Talos starts it again.
+    pub const KUBELET_EXITS: &str = "KubeletExits";
 }
 
 /// Reasons of the conditions of a MachineReclaim.
@@ -228,6 +238,8 @@ pub mod operation {
     pub const APPLYING_MANIFESTS: &str = "ApplyingManifests";
     /// An upgrade or a defragmentation waits for a snapshot of etcd.
     pub const AWAITING_SNAPSHOT: &str = "AwaitingSnapshot";
+    /// An automatic upgrade waits, because a machine that has got it keeps restarting.
+    pub const MACHINE_RESTARTS: &str = "MachineRestarts";
     /// etcd is being restored.
     pub const RESTORING: &str = "Restoring";
     /// etcd is being defragmented.

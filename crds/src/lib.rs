@@ -66,9 +66,9 @@ pub use machine::{
     Approval, ControllerFault, ControllerWarning, Delivery, DeliveryOutcome, EXPLANATION_MAX,
     EncryptionRecord, FailedChange, HealthState, ImageRecord, InheritedEffects, Install,
     InstallationRecord, MachineAddressing, MachineHealth, MachineNetwork, MachineRole,
-    RebootRecord, Route, ServersRecord, SettingsRecord, StagePurpose, StageState, StagedRecord,
-    Taint, TalosMachine, TalosMachineSpec, TalosMachineStatus, TrialRecord, TryRecord,
-    UnprovenChange, Verdict,
+    RebootRecord, RestartSeries, Restarts, Route, ServersRecord, SettingsRecord, StagePurpose,
+    StageState, StagedRecord, Taint, TalosMachine, TalosMachineSpec, TalosMachineStatus,
+    TrialRecord, TryRecord, UnprovenChange, Verdict,
 };
 pub use meta::{LocalReference, condition};
 pub use node_labels::{NODE_ROLE, is_worker_role, kubelet_may_set};

@@ -11,11 +11,11 @@ use super::{servers, stored, timers};
 use crate::MachineExt as _;
 use crate::last_change::{Content, ServerKind, is_trying, unproven_content};
 use crate::machines::{
-    Connection, Facts, Fetched, FirstRender, Reading, Servers, add_defects, has_unready_volumes,
-    lacks_configuration, may_have_moved, needs_comparison, needs_controller_log, needs_evidence,
-    needs_failed_patches, needs_links, needs_node, needs_render, needs_server_baseline,
-    needs_server_check, needs_servers, needs_subnets, needs_volumes, responds_unhealthy,
-    tried_address,
+    Connection, Facts, Fetched, FirstRender, Reading, Servers, add_defects, add_restarting_kubelet,
+    has_unready_volumes, lacks_configuration, may_have_moved, needs_comparison,
+    needs_controller_log, needs_evidence, needs_failed_patches, needs_kubelet_exits, needs_links,
+    needs_node, needs_render, needs_server_baseline, needs_server_check, needs_servers,
+    needs_subnets, needs_volumes, responds_unhealthy, tried_address,
 };
 use ichor_crds::TalosMachine;
 use std::time::Duration;
@@ -119,8 +119,8 @@ async fn add_reading<R: Reader>(
     Ok(connection)
 }
 
-/// Completes the health of a running machine with its Node, its volumes, and the defects that its
-/// last change may have caused although Talos reports it as ready.
+/// Completes the health of a running machine with its Node, its volumes, the restarts of its kubelet,
+/// and the defects that its last change may have caused although Talos reports it as ready.
 async fn add_health<R: Reader>(
     process: &R,
     facts: &mut Facts,
@@ -142,6 +142,10 @@ async fn add_health<R: Reader>(
     }
     if needs_volumes(facts) {
         facts.checks.volumes = Some(process.volumes(running).await);
+    }
+    if needs_kubelet_exits(facts) {
+        facts.checks.kubelet_exits = process.kubelet_exits(running).await.unwrap_or_default();
+        add_restarting_kubelet(facts);
     }
     add_defects(facts);
 }

@@ -16,6 +16,7 @@ use crate::talos::health::Health;
 use crate::talos::volumes::Volumes;
 use async_trait::async_trait;
 use ichor_crds::{NodeAddress, TalosCluster, TalosMachine, TalosOperation};
+use k8s_openapi::jiff::Timestamp;
 use std::net::IpAddr;
 
 /// The connection on which a machine was read.
@@ -88,6 +89,9 @@ pub trait Reader: Process {
 
     /// Reads the declared volumes of a machine.
     async fn volumes(&self, connection: &Self::Running) -> Volumes;
+
+    /// Reads when the kubelet has exited since its service was last started, the oldest first.
+    async fn kubelet_exits(&self, connection: &Self::Running) -> Result<Vec<Timestamp>, Unread>;
 
     /// Reads the addresses that a machine has now, including virtual ones.
     async fn addresses(&self, connection: &Self::Running) -> Result<Vec<IpAddr>, Unread>;

@@ -12,7 +12,7 @@ use crate::machines::{
 };
 use crate::operations::acting::{
     actor, entry_with_stop, expects_return, has_batch, is_reboot, joins_as_replacement,
-    last_power_off, reboot_request,
+    last_power_off, planned_boot, reboot_request,
 };
 use crate::operations::beside::operation_on;
 use crate::operations::reboot_policy::{self, RebootProgress};
@@ -74,6 +74,7 @@ pub fn facts(process: &impl Process, machine: &TalosMachine) -> Facts {
         actor,
         was_powered_off: power_off.is_some(),
         power_off_began_at: power_off.and_then(|entry| Some(entry.started_at.as_ref()?.0)),
+        planned_boot: planned_boot(machine, operations().map(|operation| &**operation)),
         policy_reboot: policy_reboot(process, machine),
         replaces: joins_as_replacement(machine, operations()),
         restore_awaits_endpoint: operations()

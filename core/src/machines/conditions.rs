@@ -2,9 +2,10 @@
 //! and for other tools.
 
 use super::installer_error::describe_installer_error;
+use crate::talos::restarts::Restart;
 use ichor_crds::conditions::{
     CHANGE_FAILED, CONTROLLER_WARNING, FAILED_CHECKS, FAILED_PATCHES, HEALTHY, INSTALLER_FAILED,
-    NAME_SERVERS_CHECK, UNSAFE_TO_REBOOT, change, machine::INSTALLING,
+    KEEPS_RESTARTING, NAME_SERVERS_CHECK, UNSAFE_TO_REBOOT, change, machine::INSTALLING,
 };
 use ichor_crds::{FailedChange, TalosMachine, TalosMachineStatus, Verdict, condition};
 use k8s_openapi::jiff::Timestamp;
@@ -40,6 +41,7 @@ pub(crate) fn derive_conditions(
         (FAILED_PATCHES, failed.and_then(failed_patches)),
         (FAILED_CHECKS, failed_checks(status)),
         (CONTROLLER_WARNING, controller_warning(status)),
+        (KEEPS_RESTARTING, keeps_restarting(status)),
         (UNSAFE_TO_REBOOT, unsafe_to_reboot(status)),
         (INSTALLER_FAILED, installer_failed(status, machine)),
     ];
@@ -127,6 +129,18 @@ fn controller_warning(status: &TalosMachineStatus) -> Option<Wording> {
         warning.reason.reason(),
         warning.message.clone(),
     ))
+}
+
+fn keeps_restarting(status: &TalosMachineStatus) -> Option<Wording> {
+    let restarts = status.restarts.as_deref()?;
+    Restart::ALL.into_iter().find_map(|kind| {
+        let text = format!(
+            "{}. This report ends after {} without a restart",
+            kind.describe(kind.fault_in(restarts)?),
+            kind.quiet_time_in_words()
+        );
+        Some(Wording::when_true(kind.reason(), text))
+    })
 }
 
 fn unsafe_to_reboot(status: &TalosMachineStatus) -> Option<Wording> {

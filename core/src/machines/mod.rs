@@ -39,7 +39,7 @@ pub use facts::comparison::{Comparison, DryRun};
 pub(crate) use facts::comparison::{Outcome, Upkeep};
 pub use facts::groups::FirstRender;
 pub(crate) use facts::groups::{
-    Actor, Ages, Declarations, ExtraChecks, Fetched, Others, RebootRequest, Requests,
+    Actor, Ages, Declarations, ExtraChecks, Fetched, Others, PlannedBoot, RebootRequest, Requests,
 };
 pub use facts::identity::{describe_new_hardware, has_other_parts, is_same, recognise};
 pub use facts::keys::{control_plane_keys, keys_differ, keys_hash};
@@ -55,6 +55,7 @@ pub(crate) use health::links::needs_links;
 pub use health::readiness::NO_POD_NETWORK;
 pub(crate) use health::readiness::needs_node;
 pub(crate) use health::readiness::set_health;
+pub(crate) use health::restarts::{add_restarting_kubelet, needs_kubelet_exits};
 pub(crate) use health::servers::needs_servers;
 pub(crate) use health::subnets::needs_subnets;
 pub(crate) use health::volumes::{has_unready_volumes, needs_volumes};

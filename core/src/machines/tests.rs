@@ -26,6 +26,7 @@ mod proofs;
 mod readiness_check;
 mod reboots;
 mod records;
+mod restarts;
 mod rollout;
 mod simulation;
 mod staged;

@@ -26,8 +26,8 @@ pub trait Executor: Sync {
     /// Returns the parts of changes that have worked on a machine of the operation's cluster.
     fn proofs(&self, facts: &OperationFacts) -> Proofs;
 
-    /// Returns what a rollout must wait for before it starts these tasks: a maintenance window, a
-    /// health check, an API server, or an older rollout.
+    /// Returns what a rollout must wait for before it starts these tasks: a machine that keeps
+    /// restarting, a maintenance window, a health check, an API server, or an older rollout.
     async fn rollout_wait(&self, facts: &OperationFacts, tasks: &[Task]) -> Option<Wait>;
 
     /// Returns the report of a rollout that waits for Longhorn or Rook.

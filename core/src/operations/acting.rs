@@ -1,16 +1,17 @@
 //! Tells the reconciler of a machine which operations and reclaims affect that machine.
 
-use super::conflicts::{awaits_endpoint, holds_configurations, is_over, may_act_on};
+use super::conflicts::{awaits_endpoint, holds_configurations, is_over, is_restoring, may_act_on};
 use super::kinds::{Kind, NodeAction, Request};
 use super::reboot_policy::is_policy_reboot;
 use super::returns::is_back;
 use crate::common::accessors::waiting_reason;
 use crate::last_change::trial_record;
 use crate::machines::change::claims::affects_claim;
-use crate::machines::{Actor, RebootRequest};
+use crate::machines::{Actor, PlannedBoot, RebootRequest};
 use crate::operations::steps::Step;
 use crate::reclaim::CompetingReclaim;
 use crate::talos::calls::Method;
+use crate::talos::membership::is_powered_off;
 use crate::{MachineExt as _, OperationExt as _, Parsed};
 use ichor_crds::conditions::machine::CHANGE_PENDING;
 use ichor_crds::{
@@ -247,4 +248,32 @@ pub(crate) fn last_power_off<'a>(
             && entry.boot_id.as_deref() == Some(boot)
             && entry.name == machine.name_any()
     })
+}
+
+/// Returns how an operation has ended the last known boot of a machine, if one has. The operation
+/// may be over, because the machine may return before or after its end.
+pub(crate) fn planned_boot<'a>(
+    machine: &TalosMachine,
+    operations: impl IntoIterator<Item = &'a TalosOperation>,
+) -> Option<PlannedBoot> {
+    let boot = machine.boot_id()?;
+    // The operation of a power-off may be deleted long before the machine returns.
+    let mut planned = is_powered_off(machine).then_some(PlannedBoot::Restart);
+    for operation in operations {
+        if machine.spec.cluster_ref.as_ref() != Some(&operation.spec.cluster_ref) {
+            continue;
+        }
+        let stop = operation.entries().iter().find(|entry| {
+            entry.boot_id.as_deref() == Some(boot)
+                && machine.metadata.name.as_ref() == Some(&entry.name)
+        });
+        if stop.is_some() && matches!(Request::of(&operation.spec), Request::TalosUpgrade(_)) {
+            return Some(PlannedBoot::Upgrade);
+        }
+        // Each stage of a restore begins with new entries, which lack the boot ID.
+        if stop.is_some() || (is_restoring(operation) && machine.is_control_plane()) {
+            planned = Some(PlannedBoot::Restart);
+        }
+    }
+    planned
 }

@@ -55,6 +55,7 @@ fn grace_period(cause: &str) -> Option<Duration> {
         machine::IDENTITY_MISMATCH
         | operation::CLUSTER_PAUSED
         | operation::MACHINE_PAUSED
+        | operation::MACHINE_RESTARTS
         | operation::NO_WINDOW
         | operation::TWO_CONTROL_PLANES
         | reclaim::CLUSTER_NOT_FOUND

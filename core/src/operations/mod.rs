@@ -30,6 +30,7 @@ pub mod queue;
 pub mod reboot_policy;
 mod record;
 mod removal;
+mod restarting;
 #[cfg(test)]
 mod restore_tests;
 mod returns;
@@ -69,6 +70,7 @@ pub(crate) use kinds::{Class, SnapshotTime};
 pub use notices::{deletion, notices};
 pub use record::answered;
 pub use removal::{with_new_address, with_removal_condition, without_removal_condition};
+pub use restarting::wait_for_restarts;
 pub use returns::last_returned;
 pub use rules::wait_for_pause;
 pub(crate) use status::PAUSE_REASONS;

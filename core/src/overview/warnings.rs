@@ -7,15 +7,17 @@ use crate::common::text::listed;
 use crate::talos::membership::is_powered_off;
 use ichor_crds::TalosMachine;
 use ichor_crds::conditions::controller::{BREAKS_NEXT_BOOT, SETTING_NOT_APPLIED};
+use ichor_crds::conditions::restart::KUBELET_EXITS;
 use ichor_crds::conditions::volume::VOLUMES_NOT_READ;
 use ichor_crds::conditions::{
-    CONTROLLER_WARNING, DISK_PRESSURE, LINK_MISSING, OUTSIDE_SUBNETS, SERVERS_UNREACHABLE,
-    VOLUME_FAILED,
+    CONTROLLER_WARNING, DISK_PRESSURE, KEEPS_RESTARTING, LINK_MISSING, OUTSIDE_SUBNETS,
+    SERVERS_UNREACHABLE, VOLUME_FAILED,
 };
 use std::collections::BTreeMap;
 
 /// The conditions of a machine that are warnings.
-const CONDITIONS: [&str; 5] = [
+const CONDITIONS: [&str; 6] = [
+    KEEPS_RESTARTING,
     CONTROLLER_WARNING,
     OUTSIDE_SUBNETS,
     VOLUME_FAILED,
@@ -51,6 +53,8 @@ impl Warning {
                     text: condition.message.clone(),
                 })
             })
+            // A restarting kubelet makes its machine unhealthy, which has an item already.
+            .filter(|warning| warning.reason != KUBELET_EXITS)
             .collect()
     }
 
@@ -70,6 +74,7 @@ impl Warning {
             (CONTROLLER_WARNING, BREAKS_NEXT_BOOT) | (OUTSIDE_SUBNETS, _) => Some("may not boot"),
             (VOLUME_FAILED, VOLUMES_NOT_READ) => Some("volumes not known"),
             (VOLUME_FAILED, _) => Some("volume failed"),
+            (KEEPS_RESTARTING, _) => Some("keeps rebooting"),
             (DISK_PRESSURE, _) => Some("disk pressure"),
             // The other warnings endanger neither the machine's Pods, nor its data, nor its next
             // boot. They appear only as an item of the cluster.
@@ -92,6 +97,9 @@ impl Warning {
             }
             (DISK_PRESSURE, _) => {
                 "Free space on the partition EPHEMERAL, which has the images, the logs and the files of Pods (docs/guides/sick-machine.md#free-a-full-disk)"
+            }
+            (KEEPS_RESTARTING, _) => {
+                "Unless you have restarted the machine yourself, watch its console for a crash, and check its power supply, memory and cooling. If this began with an upgrade, choose another version of Talos"
             }
             (LINK_MISSING, _) => {
                 "Correct the name of the link in the patch or the TalosMachine that has it. Then accept the removal of the address from the old link"

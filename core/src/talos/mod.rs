@@ -18,6 +18,7 @@ pub(crate) mod membership;
 pub(crate) mod outcome;
 pub mod presence;
 pub mod readyz;
+pub mod restarts;
 pub mod settings;
 pub mod time_sync;
 pub mod volumes;

@@ -3,6 +3,7 @@
 mod health;
 mod inherited;
 mod network;
+mod restarts;
 mod staging;
 mod status;
 
@@ -12,6 +13,7 @@ pub use health::{
 };
 pub use inherited::InheritedEffects;
 pub use network::{MachineAddressing, MachineNetwork, Route};
+pub use restarts::{RestartSeries, Restarts};
 pub use staging::{Delivery, DeliveryOutcome, StagePurpose, StageState, StagedRecord};
 pub use status::{
     EncryptionRecord, ImageRecord, InstallationRecord, RebootRecord, SettingsRecord,

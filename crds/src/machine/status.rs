@@ -2,8 +2,8 @@
 
 use super::inherited::Inherited;
 use super::{
-    ControllerWarning, Delivery, EXPLANATION_MAX, FailedChange, MachineHealth, ServersRecord,
-    StagedRecord,
+    ControllerWarning, Delivery, EXPLANATION_MAX, FailedChange, MachineHealth, Restarts,
+    ServersRecord, StagedRecord,
 };
 use crate::{Acceptance, BootImage, Hardware, RiskyChange};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
@@ -52,6 +52,9 @@ pub struct TalosMachineStatus {
     #[serde(default, rename = "bootID", skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub boot_id: Option<String>,
+    /// Restarts of the machine and of its kubelet that Ichor has not caused. An upgrade of Talos clears them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restarts: Option<Box<Restarts>>,
     /// Last observed Talos version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]

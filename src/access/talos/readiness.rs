@@ -1,15 +1,24 @@
-//! Asks a machine for its readiness, with a single call [notice-faults-early].
+//! Finds the faults of a machine between two readings: its readiness now [notice-faults-early], and
+//! the past exits of its kubelet [remember-restarts]. Each takes a single call.
 
 use super::description::health;
 use super::failure::ReadError;
-use super::machines::Machines;
+use super::machines::{Machine, Machines};
 use crate::access::clusters::Managed;
 use ichor_certs::Role;
 use ichor_core::machines::readiness_check::Response;
 use ichor_talos::Stage;
+use jiff::Timestamp;
 use std::net::IpAddr;
 use std::time::Duration;
 use tokio::time::timeout;
+
+impl Machine {
+    /// Reads when the kubelet has exited since its service was last started, the oldest first.
+    pub(crate) async fn kubelet_exits(&self) -> Result<Vec<Timestamp>, ReadError> {
+        Ok(self.connection.service_exits("kubelet").await?)
+    }
+}
 
 impl Machines {
     /// Asks the machine at `address` on a new connection, which takes at most `limit`. Returns `None`

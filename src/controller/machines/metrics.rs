@@ -3,9 +3,10 @@
 use crate::kit::{Store, Stored};
 use crate::runtime::clock;
 use ichor_core::MachineExt as _;
-use ichor_core::overview::alerts::machine::{Lasting, sickness, volume_failure, wait};
+use ichor_core::overview::alerts::machine::{Lasting, restarts, sickness, volume_failure, wait};
 use ichor_crds::TalosMachine;
 use ichor_crds::conditions::machine::{AWAITING_APPROVAL, UNHEALTHY};
+use ichor_crds::conditions::restart::UNEXPLAINED_BOOTS;
 use ichor_crds::conditions::{READY, VOLUME_FAILED};
 use k8s_openapi::jiff::Timestamp;
 use prometheus_client::encoding::EncodeLabelSet;
@@ -34,6 +35,7 @@ pub struct MachineMetrics {
     waits: Family<WaitLabels, Gauge>,
     unhealthy: Family<ReasonLabels, Gauge>,
     failed_volumes: Family<ReasonLabels, Gauge>,
+    restarting: Family<ReasonLabels, Gauge>,
 }
 
 impl MachineMetrics {
@@ -60,6 +62,11 @@ impl MachineMetrics {
             "TalosMachines with a declared volume that does not work, by the reason of their condition VolumeFailed; reported by the leader",
             metrics.failed_volumes.clone(),
         );
+        registry.register(
+            "ichor_machines_restarting",
+            "TalosMachines that keep restarting, by the reason of their condition KeepsRestarting; reported by the leader",
+            metrics.restarting.clone(),
+        );
         metrics
     }
 
@@ -81,11 +88,17 @@ impl MachineMetrics {
         let mut unhealthy = HashMap::from([(ReasonLabels { reason }, 0)]);
         let reason = VOLUME_FAILED.to_owned();
         let mut failed_volumes = HashMap::from([(ReasonLabels { reason }, 0)]);
+        let reason = UNEXPLAINED_BOOTS.to_owned();
+        let mut restarting = HashMap::from([(ReasonLabels { reason }, 0)]);
         let seconds = |lasting: Lasting<'_>| now.as_second() - lasting.since.as_second();
         for machine in machines {
             if let Some(failure) = volume_failure(machine) {
                 let reason = failure.reason.to_owned();
                 *failed_volumes.entry(ReasonLabels { reason }).or_default() += 1;
+            }
+            if let Some(fault) = restarts(machine) {
+                let reason = fault.reason.to_owned();
+                *restarting.entry(ReasonLabels { reason }).or_default() += 1;
             }
             if let Some(sickness) = sickness(machine) {
                 let reason = sickness.reason.to_owned();
@@ -106,6 +119,7 @@ impl MachineMetrics {
         replace(&self.waits, waits);
         replace(&self.unhealthy, unhealthy);
         replace(&self.failed_volumes, failed_volumes);
+        replace(&self.restarting, restarting);
     }
 }
 

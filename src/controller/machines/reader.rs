@@ -21,6 +21,7 @@ use ichor_core::talos::controllers::Subnets;
 use ichor_core::talos::health::Health;
 use ichor_core::talos::volumes::Volumes;
 use ichor_crds::{NodeAddress, TalosCluster, TalosMachine, TalosOperation};
+use jiff::Timestamp;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -104,6 +105,10 @@ impl Reader for Context {
 
     async fn volumes(&self, connection: &Machine) -> Volumes {
         connection.declared_volumes().await
+    }
+
+    async fn kubelet_exits(&self, connection: &Machine) -> Result<Vec<Timestamp>, Unread> {
+        Ok(connection.kubelet_exits().await?)
     }
 
     async fn addresses(&self, connection: &Machine) -> Result<Vec<IpAddr>, Unread> {

@@ -19,7 +19,7 @@ use ichor_core::operation_reconciler::Executor;
 use ichor_core::operations::queue::older_rollout;
 use ichor_core::operations::steps::{Progress, State, StepError, Task, Wait};
 use ichor_core::operations::{
-    Halt, Kind, OperationFacts, Report, Settings, answered, with_new_address,
+    Halt, Kind, OperationFacts, Report, Settings, answered, wait_for_restarts, with_new_address,
 };
 use ichor_core::talos::calls::{Answer, Order};
 use ichor_crds::{TalosMachine, TalosOperation, TalosOperationStatus};
@@ -52,6 +52,13 @@ impl Executor for Context {
     }
 
     async fn rollout_wait(&self, facts: &OperationFacts, tasks: &[Task]) -> Option<Wait> {
+        // This comes first, so that a closed maintenance window does not hide it.
+        let cluster = facts.operation.spec.cluster_ref.name.clone();
+        let machines = self.machines.find(&Key::Cluster(cluster));
+        if let Some(wait) = wait_for_restarts(facts, machines.iter().map(|stored| stored.object()))
+        {
+            return Some(wait);
+        }
         let runner = self.runner(&facts.operation);
         runner.gate_for(facts, tasks).await.or_else(|| {
             let operations = self.store.all();

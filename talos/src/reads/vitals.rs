@@ -1,4 +1,4 @@
-//! Reads the load, services, mounts and diagnostics of a machine, for display to users.
+//! Reads the load, services, mounts and diagnostics of a machine, mostly for display to users.
 //!
 //! The role os:reader is enough. Texts are returned as the machine wrote them, and are not escaped.
 
@@ -99,9 +99,6 @@ impl Connection {
     /// Returns all services. Unlike [`Self::services`], this includes services that are waiting or
     /// have failed.
     pub async fn service_states(&self) -> Result<Vec<ServiceState>, TalosError> {
-        let mut client = self.machine().max_decoding_message_size(RESPONSE_LIMIT);
-        let answer = self.call("ServiceList", self.usual(), client.service_list(()));
-        let list = self.message("ServiceList", answer.await?.into_inner().messages)?;
         let state = |service: machine::ServiceInfo| {
             let event = service
                 .events
@@ -118,7 +115,26 @@ impl Connection {
                 changed_at: event.ts.and_then(|timestamp| known_time(timestamp.seconds)),
             }
         };
-        Ok(list.services.into_iter().map(state).collect())
+        Ok(self.service_list().await?.into_iter().map(state).collect())
+    }
+
+    /// Returns when the process of a service has exited by itself since the service was last started,
+    /// by the clock of the node, the oldest first. Talos keeps 64 events, which are about 20 exits.
+    pub async fn service_exits(&self, id: &str) -> Result<Vec<Timestamp>, TalosError> {
+        let services = self.service_list().await?;
+        let history = services
+            .into_iter()
+            .find(|service| service.id == id)
+            .and_then(|service| service.events)
+            .unwrap_or_default();
+        Ok(exits(&history.events))
+    }
+
+    async fn service_list(&self) -> Result<Vec<machine::ServiceInfo>, TalosError> {
+        let mut client = self.machine().max_decoding_message_size(RESPONSE_LIMIT);
+        let answer = self.call("ServiceList", self.usual(), client.service_list(()));
+        let list = self.message("ServiceList", answer.await?.into_inner().messages)?;
+        Ok(list.services)
     }
 
     /// Returns all mounts, including those of Pods. The whole call fails if Talos cannot read the
@@ -147,10 +163,66 @@ impl Connection {
     }
 }
 
+/// Finds the exits in the events of a service. Each start of a service passes the state `Preparing`
+/// (`system/service_runner.go`). After an exit, only the process starts again, and the service is
+/// `Waiting` meanwhile (`system/runner/restart/restart.go`).
+fn exits(events: &[machine::ServiceEvent]) -> Vec<Timestamp> {
+    let since_start = events
+        .rsplit(|event| event.state == "Preparing")
+        .next()
+        .unwrap_or_default();
+    since_start
+        .iter()
+        .filter(|event| event.state == "Waiting" && event.msg.contains("going to restart"))
+        .filter_map(|event| known_time(event.ts?.seconds))
+        .collect()
+}
+
 /// Converts seconds since the Unix epoch. Zero and negative values count as unknown.
 fn known_time(second: i64) -> Option<Timestamp> {
     if second <= 0 {
         return None;
     }
     Timestamp::from_second(second).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_exits_since_the_last_start_of_a_service_count() {
+        // Each letter is an event, one second after the last.
+        for (letters, want) in [
+            ("", vec![]),
+            ("wprh", vec![]),
+            ("wprkrhrer", vec![4, 8]),
+            ("krkr", vec![1, 3]),
+            ("prkrkwpr", vec![]),
+            ("prkwprk", vec![7]),
+        ] {
+            let event = |(letter, seconds)| {
+                let (state, message) = match letter {
+                    'w' => ("Waiting", "Waiting for time sync"),
+                    'p' => ("Preparing", "Running pre state"),
+                    'r' => ("Running", "Health check successful"),
+                    'h' => ("Running", "Health check failed: connection refused"),
+                    'k' => ("Waiting", "Error running a, going to restart forever: 137"),
+                    'e' => ("Waiting", "a exited without error, going to restart it"),
+                    other => panic!("{other}"),
+                };
+                machine::ServiceEvent {
+                    msg: message.to_owned(),
+                    state: state.to_owned(),
+                    ts: Some(prost_types::Timestamp { seconds, nanos: 0 }),
+                }
+            };
+            let events: Vec<_> = letters.chars().zip(1..).map(event).collect();
+            let seconds: Vec<_> = exits(&events)
+                .into_iter()
+                .map(Timestamp::as_second)
+                .collect();
+            assert_eq!(seconds, want, "{letters}");
+        }
+    }
 }

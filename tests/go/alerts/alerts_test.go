@@ -192,6 +192,10 @@ var cases = map[string]struct{ fires, quiet []string }{
 		fires: []string{unhealthy("3000+60x60")},
 		quiet: []string{unhealthy("0+60x15 0x60"), waits("RebootRequired", true, "9000x60")},
 	},
+	"IchorMachineRestarts": {
+		fires: []string{`ichor_machines_restarting{job="ichor", reason="UnexplainedBoots"} 1x60`},
+		quiet: []string{`ichor_machines_restarting{job="ichor", reason="UnexplainedBoots"} 0x60`},
+	},
 	"IchorVolumeFailed": {
 		fires: []string{`ichor_machines_with_failed_volumes{job="ichor", reason="VolumeFailed"} 1x60`},
 		quiet: []string{`ichor_machines_with_failed_volumes{job="ichor", reason="VolumeFailed"} 1x3 0x60`},

@@ -54,6 +54,15 @@ func TestNotificationsNameTheirObjects(t *testing.T) {
 			leads + unhealthy("0+60x60\n") + waits("ChangeUndone", true, "3000+60x60\n") + machine("a", "worker-1", `state="ChangeFailed", patch="tuning"`, "0+60x60"),
 			[]string{"06 firing IchorChangeFailed: Patch tuning has failed on machine worker-1 of cluster prod"},
 		},
+		"a crashing machine, which is never down for long": {
+			leads + `ichor_machines_restarting{job="ichor", reason="UnexplainedBoots"} 0x4 1x35 0x20` + "\n" +
+				machine("a", "cp-1", unreachable, "_ 30 stale 30 stale 30 stale") +
+				machine("a", "cp-1", `state="Restarting", reason="UnexplainedBoots"`, "_x5 240+60x35 stale"),
+			[]string{
+				"05 firing IchorMachineRestarts: Machine cp-1 of cluster prod keeps restarting, with reason UnexplainedBoots",
+				"41 resolved IchorMachineRestarts: Machine cp-1 of cluster prod keeps restarting, with reason UnexplainedBoots",
+			},
+		},
 		"a failed change of a spec": {
 			leads + machine("a", "worker-1", `state="ChangeFailed"`, "0+60x60"),
 			[]string{"06 firing IchorChangeFailed: A change has failed on machine worker-1 of cluster prod"},
@@ -103,6 +112,7 @@ func TestEachAlertAboutAMachineOrAnOperationNamesIt(t *testing.T) {
 	series := unnamed(t, "a", "0x20 stale") + unnamed(t, "b", "_x31 0x30")
 	for _, state := range []string{
 		`state="ChangeFailed"`, unreachable, `state="VolumeFailed", reason="VolumeFailed"`, `state="Overdue"`,
+		`state="Restarting", reason="KubeletExits"`,
 		`state="NotJoined", reason="Installing"`, `state="NotJoined", reason="AwaitingApproval"`,
 		`state="Waiting", reason="NodeDrifted"`, `state="Waiting", reason="DrainBlocked"`, `state="Waiting", reason="RebootRequired"`,
 	} {
@@ -114,7 +124,7 @@ func TestEachAlertAboutAMachineOrAnOperationNamesIt(t *testing.T) {
 	const total = "90000x20 stale _x9 " + old + "\n"
 	series += unhealthy(total) + waits("Installing", false, total) + waits("AwaitingApproval", false, total) +
 		waits("NodeDrifted", true, total) + waits("DrainBlocked", true, total) + waits("RebootRequired", true, total)
-	for _, name := range []string{"operations_failed", "operations_unconfirmed", "operations_delayed", "operation_machine_wait_seconds", "machines_with_failed_volumes"} {
+	for _, name := range []string{"operations_failed", "operations_unconfirmed", "operations_delayed", "operation_machine_wait_seconds", "machines_with_failed_volumes", "machines_restarting"} {
 		series += fmt.Sprintf("ichor_%s{job=\"ichor\"} %s", name, total)
 	}
 
@@ -128,7 +138,7 @@ func TestEachAlertAboutAMachineOrAnOperationNamesIt(t *testing.T) {
 		}
 		fired[found[1]] = true
 	}
-	if len(fired) != 13 {
+	if len(fired) != 14 {
 		t.Errorf("only these fire:\n%s", strings.Join(lines, "\n"))
 	}
 }

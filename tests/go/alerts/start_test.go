@@ -49,6 +49,7 @@ var later = map[string]string{
 	"ichor_cluster_ca_expiry_timestamp_seconds":          "exists only while the process is the leader",
 	"ichor_machine_wait_seconds":                         "exists only while the process is the leader",
 	"ichor_machines_with_failed_volumes":                 "exists only while the process is the leader",
+	"ichor_machines_restarting":                          "exists only while the process is the leader",
 	"ichor_machine_unhealthy_seconds":                    "exists only while the process is the leader",
 	"ichor_discovery_reported_addresses":                 "exists only while the process is the leader",
 	"ichor_etcd_alarm":                                   "exists only while the process is the leader",

@@ -24,6 +24,7 @@ const URGENT_HEALTH = [Health.FAILED, Health.NOT_KNOWN, Health.WAITING];
 const HARMFUL_REASONS = [
   "CertificateAuthorityExpires",
   "DeadEtcdMembers",
+  "KeepsRestarting",
   "VolumeFailed",
   "DiskPressure",
   "ControllerWarning",
@@ -46,6 +47,7 @@ const MACHINE_REASONS = [
   "BootstrapLost",
   "ControllerWarning",
   "DiskPressure",
+  "KeepsRestarting",
   "VolumeFailed",
 ];
 
@@ -56,6 +58,7 @@ const TITLES: Record<string, string> = {
   DiskPressure: "A Node is short of disk space",
   EtcdFull: "etcd is full",
   EtcdNearlyFull: "etcd is nearly full",
+  KeepsRestarting: "A machine keeps rebooting",
   ManifestsDiffer: "Bootstrap manifests differ",
   OutsideSubnets: "Subnets select no address",
   RebootRequired: "A change waits for a reboot",

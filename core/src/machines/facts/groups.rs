@@ -115,6 +115,8 @@ pub struct Requests {
     pub was_powered_off: bool,
     /// When that power-off began to work on the machine.
     pub power_off_began_at: Option<Timestamp>,
+    /// How an operation has ended the boot in the machine's status, if one has.
+    pub planned_boot: Option<PlannedBoot>,
     /// How far the reboot policy has got with the machine.
     pub policy_reboot: RebootProgress,
     /// Whether the machine replaces another control plane (`replaceControlPlane`).
@@ -132,6 +134,15 @@ pub struct Requests {
     pub is_in_batch: bool,
     /// Whether an operation is about to reboot the machine.
     pub reboot: RebootRequest,
+}
+
+/// A boot that an operation explains.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PlannedBoot {
+    /// The machine boots the Talos that it ran before.
+    Restart,
+    /// The machine boots an image that the operation has installed.
+    Upgrade,
 }
 
 /// What an operation has stored just before the reboot of a machine [send-with-reboot].
@@ -199,6 +210,9 @@ pub struct ExtraChecks {
     pub subnets: Option<Subnets>,
     /// The state of the machine's declared volumes.
     pub volumes: Option<Volumes>,
+    /// When the kubelet has exited since its service was last started, the oldest first. Empty if that
+    /// was not read, which leaves a recorded fault in place until its quiet time has passed.
+    pub kubelet_exits: Vec<Timestamp>,
     /// Evidence of etcd in the cluster, before a Bootstrap.
     pub evidence: Fetched<Evidence>,
 }

@@ -21,6 +21,7 @@ use crate::machines::facts::{Facts, Reading, Running, Trial, configures_machines
 use crate::machines::health::api_server::{record_answers, with_unchecked_servers};
 use crate::machines::health::links::set_link_condition;
 use crate::machines::health::readiness::{NO_POD_NETWORK, set_etcd_leader_condition, set_health};
+use crate::machines::health::restarts::set_restarts;
 use crate::machines::health::servers::set_servers_condition;
 use crate::machines::health::subnets::set_subnets_condition;
 use crate::machines::hold::{Hold, set_condition, set_ready};
@@ -109,6 +110,7 @@ pub(super) fn report(facts: &Facts, hold: Option<&Hold>, runs: bool) -> TalosMac
     set_ready(&mut status, machine, is_ready, reason, text, facts.now);
     power::set_power_conditions(&mut status, facts);
     set_health(&mut status, facts);
+    set_restarts(&mut status, facts);
     set_servers_condition(&mut status, facts);
     set_link_condition(&mut status, facts);
     set_subnets_condition(&mut status, facts);

@@ -7,7 +7,7 @@ use crate::last_change::ChangeState;
 use crate::machines::change::{defects, reboot, record, stage, verdict};
 use crate::machines::conditions::derive_conditions;
 use crate::machines::facts::{Facts, Trial};
-use crate::machines::health::{api_server, readiness, volumes};
+use crate::machines::health::{api_server, readiness, restarts, volumes};
 use crate::machines::hold::Hold;
 use crate::machines::joining::bootstrap;
 use crate::machines::upkeep::delivery;
@@ -135,6 +135,7 @@ pub(crate) fn report(
     let earlier_deadlines = [
         edits_end_in,
         delivery_poll,
+        restarts::crash_interval(facts, settings),
         volumes::grace_period_left(facts, settings),
     ]
     .into_iter()

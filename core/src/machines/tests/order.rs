@@ -24,6 +24,15 @@ fn asking(words: &str) -> (TalosMachine, Turn) {
     if words.contains("sick") {
         running(&mut facts).health.node = Node::NotReady(None);
     }
+    if words.contains("crashing") {
+        let series = json!({"count": 3, "since": now(), "lastAt": now()});
+        facts.machine.status.get_or_insert_default().restarts =
+            serde_json::from_value(json!({"boots": series})).expect("restarts");
+    }
+    if words.contains("flapping") {
+        facts.checks.kubelet_exits = vec![now(); 3];
+        add_restarting_kubelet(&mut facts);
+    }
     if words.contains("restarting") {
         facts.trial = Trial::Watched(SETTINGS.watch);
     }
@@ -37,6 +46,11 @@ fn a_healthy_worker_is_first_and_the_holder_of_the_endpoint_last() {
     for (own, other, if_waiting, if_unknown) in [
         ("control plane", "worker", true, true),
         ("sick worker", "worker", true, true),
+        ("crashing worker", "worker", true, true),
+        ("flapping worker", "worker", true, true),
+        ("flapping control plane", "worker", true, true),
+        ("control plane", "flapping worker", false, false),
+        ("control plane", "crashing worker", false, true),
         ("holder", "worker", true, true),
         ("holder", "control plane", true, true),
         ("sick restarting holder", "worker", true, true),

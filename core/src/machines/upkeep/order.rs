@@ -8,6 +8,7 @@ use crate::common::text::host_of;
 use crate::config::configuration::Update;
 use crate::last_change::{ChangeState, Failure, unproven_content};
 use crate::machines::change::verdict::is_silent_or_unhealthy;
+use crate::machines::health::restarts::keeps_restarting;
 use crate::machines::{Facts, Running, Settings, Trial};
 use crate::talos::health::Etcd;
 use crate::talos::readyz::Answer;
@@ -101,8 +102,14 @@ fn rank(facts: &Facts, update: &Update) -> Rank {
         return Rank::First;
     }
     let is_down = is_silent_or_unhealthy(facts);
+    // The next restart would fail a good change, or hide a bad one.
+    let is_unsteady = keeps_restarting(facts);
     if !facts.machine.is_control_plane() {
-        return if is_down { Rank::Later } else { Rank::First };
+        return if is_down || is_unsteady {
+            Rank::Later
+        } else {
+            Rank::First
+        };
     }
     let holds_endpoint = facts
         .upkeep
@@ -111,7 +118,11 @@ fn rank(facts: &Facts, update: &Update) -> Rank {
     // A control plane that is down goes first, because the cluster misses it least. But during the
     // trial of another change, it may only be restarting.
     let may_be_restarting = matches!(facts.trial, Trial::Watched(_));
-    if is_down && !may_be_restarting {
+    let serves_between_restarts = is_unsteady
+        && facts
+            .running()
+            .is_some_and(|seen| seen.health.outage().is_none());
+    if is_down && !may_be_restarting && !serves_between_restarts {
         Rank::First
     } else if holds_endpoint {
         Rank::Last

@@ -6,6 +6,7 @@ use crate::last_change::{Content, LastChange, deliverable_change};
 use crate::machines::change::claims::ClaimEnd;
 use crate::machines::is_known_not_to_boot;
 use crate::talos::membership::{self, node_of};
+use crate::talos::restarts::worst_fault;
 use ichor_crds::TalosMachine;
 
 /// Returns the machine that a rolling reboot moves to its start. `selected` has the usual order.
@@ -28,9 +29,12 @@ pub fn select<'a>(
     })
 }
 
-/// Whether a machine can be the canary: a healthy worker that does not run Ichor.
+/// Whether a machine can be the canary: a healthy worker that neither keeps restarting nor runs Ichor.
 pub fn is_candidate(machine: &TalosMachine, own_node: Option<&str>) -> bool {
-    !machine.is_control_plane() && is_healthy(machine) && !runs_ichor(machine, own_node)
+    !machine.is_control_plane()
+        && is_healthy(machine)
+        && worst_fault(machine).is_none()
+        && !runs_ichor(machine, own_node)
 }
 
 /// Whether Ichor runs on the machine. `own_node` is Ichor's Node, if that is in this cluster.

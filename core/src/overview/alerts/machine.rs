@@ -7,6 +7,7 @@ use crate::last_change::{ChangeState, failed_patches};
 use crate::machines::reboot_since;
 use crate::overview::activities::{Activities, Activity};
 use crate::talos::membership::{is_powered_off, ready};
+use crate::talos::restarts::worst_fault;
 use crate::{HasConditions as _, MachineExt as _, OperationExt as _};
 use ichor_crds::conditions::machine::{OUTSIDE_WINDOW, REJECTED};
 use ichor_crds::conditions::{CHANGE_FAILED, HEALTHY, RECONCILING, STALLED, VOLUME_FAILED};
@@ -63,6 +64,15 @@ pub fn volume_failure(machine: &TalosMachine) -> Option<Lasting<'_>> {
         return None;
     }
     machine.condition(VOLUME_FAILED).map(Lasting::of)
+}
+
+/// Returns what keeps restarting on an approved machine.
+pub fn restarts(machine: &TalosMachine) -> Option<Lasting<'_>> {
+    let (kind, series) = worst_fault(machine).filter(|_| machine.is_approved())?;
+    Some(Lasting {
+        reason: kind.reason(),
+        since: series.since.0,
+    })
 }
 
 /// What the operations do to machines.
@@ -133,6 +143,8 @@ pub(super) fn states<'a>(machine: &'a TalosMachine, work: &Work<'a>) -> Vec<Mach
             states.push(in_state(state, fault));
         }
     }
+    // Ichor's own reboots are not counted, so no operation excuses this.
+    states.extend(restarts(machine).map(|fault| in_state(State::Restarting, fault)));
     if let Some(wait) = wait(machine)
         && ![OUTSIDE_WINDOW, REJECTED].contains(&wait.reason)
     {

@@ -23,6 +23,8 @@ pub enum State {
     ChangeFailed,
     /// The machine is a member of its cluster, and is not known to be healthy.
     Unhealthy,
+    /// The machine or its kubelet keeps restarting.
+    Restarting,
     /// A declared volume of the machine does not work, or cannot be read.
     VolumeFailed,
     /// The machine waits for its approval, or has yet to join its cluster.
@@ -43,9 +45,10 @@ pub enum State {
 
 impl State {
     /// All states.
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 11] = [
         Self::ChangeFailed,
         Self::Unhealthy,
+        Self::Restarting,
         Self::VolumeFailed,
         Self::NotJoined,
         Self::Waiting,
@@ -61,6 +64,7 @@ impl State {
         match self {
             Self::ChangeFailed => "ChangeFailed",
             Self::Unhealthy => "Unhealthy",
+            Self::Restarting => "Restarting",
             Self::VolumeFailed => "VolumeFailed",
             Self::NotJoined => "NotJoined",
             Self::Waiting => "Waiting",

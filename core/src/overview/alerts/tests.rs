@@ -153,6 +153,20 @@ fn only_a_running_step_excuses_an_unhealthy_machine() {
 }
 
 #[test]
+fn a_machine_that_keeps_restarting_is_listed_although_it_is_healthy_now() {
+    for (kind, count, want) in [
+        ("boots", 2, vec![]),
+        ("boots", 3, vec!["a Restarting UnexplainedBoots"]),
+        ("kubelet", 3, vec!["a Restarting KubeletExits"]),
+    ] {
+        let mut crashing = machine("a", "Converged");
+        crashing["status"]["restarts"] =
+            json!({kind: {"count": count, "since": RECENTLY, "lastAt": RECENTLY}});
+        assert_eq!(listed(&[crashing], &[], machine_lines), want);
+    }
+}
+
+#[test]
 fn a_shutdown_names_the_machines_for_which_it_waits() {
     for (phase_of_b, want) in [
         ("Stopped", vec![]),

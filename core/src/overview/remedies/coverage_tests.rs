@@ -22,7 +22,7 @@ struct WithoutStep {
     never_asks: &'static str,
 }
 
-const WITHOUT_STEP: [WithoutStep; 11] = [
+const WITHOUT_STEP: [WithoutStep; 12] = [
     WithoutStep {
         source: "types",
         remedy_in_message: "ServersUnreachable SnapshotMissing Stale UnmanagedNodes",
@@ -92,6 +92,11 @@ const WITHOUT_STEP: [WithoutStep; 11] = [
         never_asks: "Accepted Corrected Lost Retrying Undone Unhealthy",
     },
     WithoutStep {
+        source: "restart",
+        remedy_in_message: "",
+        never_asks: "KubeletExits",
+    },
+    WithoutStep {
         source: "health",
         remedy_in_message: "",
         never_asks: "Healthy NotKnown NotRunning Unhealthy Unreachable",
@@ -126,6 +131,7 @@ fn has_step(source: &str, reason: &str) -> bool {
         }
         "cluster" | "overview/cluster.rs" => cluster_has_step(reason, reason),
         "controller" => cluster_has_step("ControllerWarning", reason),
+        "restart" => cluster_has_step("KeepsRestarting", reason),
         "volume" => cluster_has_step("VolumeFailed", reason),
         "machine" | "overview/machine.rs" => machine_has_step(reason),
         "operation" => wait_has_step(reason),

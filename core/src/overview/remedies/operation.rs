@@ -12,7 +12,8 @@ use crate::overview::machine::UNREACHABLE;
 use crate::overview::operation::{self, State};
 use crate::overview::{Step, sentences};
 use ichor_crds::conditions::operation::{
-    CLUSTER_PAUSED, MACHINE_PAUSED, MEMBER_UNHEALTHY, NO_WINDOW, TWO_CONTROL_PLANES,
+    CLUSTER_PAUSED, MACHINE_PAUSED, MACHINE_RESTARTS, MEMBER_UNHEALTHY, NO_WINDOW,
+    TWO_CONTROL_PLANES,
 };
 use ichor_crds::conditions::reclaim::KUBERNETES_UNAVAILABLE;
 use ichor_crds::conditions::{PULL_KEEPS_FAILING, machine as reason};
@@ -138,6 +139,16 @@ fn impasse_row(cause: &str, object: &TalosOperation) -> Vec<Step> {
             return vec![
                 repair("If the machine has moved, correct spec.endpoint of its TalosMachine"),
                 cancel_step("If the machine is gone", object),
+            ];
+        }
+        MACHINE_RESTARTS => {
+            return vec![
+                Step::say(
+                    "If the new version is the cause, put a corrected one into the TalosCluster, which ends this operation",
+                ),
+                repair(
+                    "If the machine itself is the cause, set spec.upgradeHold of its TalosMachine",
+                ),
             ];
         }
         PULL_KEEPS_FAILING => {

@@ -129,11 +129,10 @@ fn service_list(node: &Node) -> Reply {
             id: service.id.to_owned(),
             state: service.state.to_owned(),
             events: Some(pb::ServiceEvents {
-                events: vec![pb::ServiceEvent {
-                    msg: service.message.to_owned(),
-                    state: service.state.to_owned(),
-                    ts: Some(when),
-                }],
+                events: earlier_events(node, service.id)
+                    .into_iter()
+                    .chain([event(service.state, service.message, when)])
+                    .collect(),
             }),
             health: Some(pb::ServiceHealth {
                 unknown: service.unknown,
@@ -150,6 +149,30 @@ fn service_list(node: &Node) -> Reply {
             services,
         }],
     })
+}
+
+/// Returns the events of a service before its last one. Only the exits of the kubelet are simulated, and a start of its service after them.
+fn earlier_events(node: &Node, service: &str) -> Vec<pb::ServiceEvent> {
+    const EXIT: &str = "Error running Containerd(kubelet), going to restart forever: task \"kubelet\" failed: exit code 137";
+    let (exits, restart) = node.read(|state| (state.kubelet_exits.clone(), state.kubelet_restart));
+    if service != "kubelet" || exits.is_empty() {
+        return Vec::new();
+    }
+    let mut events: Vec<_> = exits
+        .into_iter()
+        .map(|time| event("Waiting", EXIT, time))
+        .chain(restart.map(|time| event("Preparing", "Running pre state", time)))
+        .collect();
+    events.sort_by_key(|event| event.ts.map(|time| (time.seconds, time.nanos)));
+    events
+}
+
+fn event(state: &str, message: &str, time: prost_types::Timestamp) -> pb::ServiceEvent {
+    pb::ServiceEvent {
+        msg: message.to_owned(),
+        state: state.to_owned(),
+        ts: Some(time),
+    }
 }
 
 fn disk_usage(request: &pb::DiskUsageRequest) -> Reply {

@@ -85,6 +85,16 @@ impl NodeHandle {
             .change(|state| state.kubelet_hangs_since = Some(Instant::now()));
     }
 
+    /// Kills the process of the kubelet. Talos notes that in the events of the service, and starts the process again after `pause`, which
+    /// is five seconds on a real machine (`system/runner/restart/restart.go`).
+    pub fn kill_kubelet(&self, pause: Duration) {
+        self.node.change(|state| {
+            let now = state.timestamp();
+            state.kubelet_exits.push(now);
+            state.kubelet_from = Instant::now() + pause;
+        });
+    }
+
     /// Plugs a disk in.
     pub fn attach_disk(&self, disk: DiskSpec) {
         self.node.change(|state| {

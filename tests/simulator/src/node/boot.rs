@@ -75,6 +75,7 @@ impl Node {
             state.installing = false;
             state.bootstrap = None;
             state.kubelet_restart = None;
+            state.kubelet_exits.clear();
             state.kubelet_configured = Timestamp::default();
             state.kubelet_specified = Timestamp::default();
             state.cri_restart = None;

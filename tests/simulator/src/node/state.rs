@@ -179,6 +179,8 @@ pub struct State {
     pub etcd_exits: bool,
     /// The time of the last restart of the kubelet on this boot.
     pub kubelet_restart: Option<Timestamp>,
+    /// The times at which the process of the kubelet has exited by itself on this boot.
+    pub kubelet_exits: Vec<Timestamp>,
     /// The time of the last change of its settings on this boot.
     pub kubelet_configured: Timestamp,
     /// The time at which Talos has last made something else of these settings.
@@ -304,6 +306,7 @@ impl State {
             etcd_failure: None,
             etcd_exits: false,
             kubelet_restart: None,
+            kubelet_exits: Vec::new(),
             kubelet_configured: Timestamp::default(),
             kubelet_specified: Timestamp::default(),
             cri_restart: None,

@@ -241,6 +241,10 @@ impl Reader for Controller<'_, '_> {
         panic!("a machine without declared volumes costs no call")
     }
 
+    async fn kubelet_exits(&self, _: &Self::Running) -> Result<Vec<Timestamp>, Unread> {
+        Ok(Vec::new())
+    }
+
     async fn addresses(&self, connection: &Self::Running) -> Result<Vec<IpAddr>, Unread> {
         let world = self.read_talos("addresses", *connection).await?;
         let endpoint = world.machines[self.index].object.dial_endpoint();
