@@ -77,9 +77,9 @@ pub use object_name::{is_namespace_name, is_object_name};
 pub use operation::{
     ApplyManifests, CaRotation, CiliumUpgrade, ClusterShutdown, DeliveryRequest, EarlyEnd,
     EtcdDefragment, EtcdRestore, IgnoredProblem, KubernetesUpgrade, MachineOperationPhase,
-    MachineOperationStatus, NodeOperation, OperationPhase, OperationWait, RebootOrder,
-    ReplaceControlPlane, RollingReboot, StorageProblem, TalosOperation, TalosOperationSpec,
-    TalosOperationStatus, TalosUpgrade, VolumeCheck,
+    MachineOperationStatus, MissedWindow, NodeOperation, OperationPhase, OperationWait,
+    RebootOrder, ReplaceControlPlane, RollingReboot, StorageProblem, TalosOperation,
+    TalosOperationSpec, TalosOperationStatus, TalosUpgrade, VolumeCheck,
 };
 pub use operation_kind::OperationKind;
 pub use patch::{PatchSecretRef, TalosConfigPatch, TalosConfigPatchSpec, TalosConfigPatchStatus};

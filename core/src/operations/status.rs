@@ -128,6 +128,7 @@ impl Draft {
         }
         self.end_delivery_requests();
         self.derive_worker_first();
+        manual_action::forget_passed_window(&mut self.status);
         self.derive_needs_manual_action();
         self.status
     }
@@ -158,27 +159,16 @@ impl Draft {
         }
     }
 
-    /// The condition has the cause of the wait, and the message of the condition `Waiting`.
     fn derive_needs_manual_action(&mut self) {
-        let Some(wait) = self
-            .status
-            .wait
-            .clone()
-            .filter(|wait| wait.needs_manual_action)
-        else {
+        let Some((cause, message)) = manual_action::wording(&self.status) else {
             self.clear(NEEDS_MANUAL_ACTION);
             return;
         };
-        let conditions = &mut self.status.conditions;
         // A new cause gets a new `lastTransitionTime`.
-        conditions
-            .retain(|stored| stored.type_ != NEEDS_MANUAL_ACTION || stored.reason == wait.cause);
-        let message = conditions
-            .iter()
-            .find(|stored| stored.type_ == WAITING)
-            .map(|waiting| waiting.message.clone())
-            .unwrap_or_default();
-        self.set(NEEDS_MANUAL_ACTION, true, &wait.cause, &message);
+        self.status
+            .conditions
+            .retain(|stored| stored.type_ != NEEDS_MANUAL_ACTION || stored.reason == cause);
+        self.set(NEEDS_MANUAL_ACTION, true, &cause, &message);
     }
 
     /// Returns a report that writes the status.
@@ -232,6 +222,9 @@ impl Draft {
         if wait.reason != reason::COPIED {
             self.status.phase = OperationPhase::Paused;
         }
+        if let Some(missed) = manual_action::missed_window(&self.status, wait, self.now) {
+            self.status.missed_window = Some(Box::new(missed));
+        }
         self.clear(FAILED);
         self.drain_again();
         pull::clear_outdated_status(&mut self.status, wait.reason);
@@ -263,7 +256,7 @@ impl Draft {
         let conditions = &mut self.status.conditions;
         conditions
             .retain(|one| one.type_ != WAITING || self.consent.is_limited_wait(one) == is_limited);
-        let record = manual_action::record(self.status.wait.as_deref(), wait, self.now);
+        let record = manual_action::record(&self.status, wait, self.now);
         self.status.wait = Some(Box::new(record));
         self.set(WAITING, true, wait.reason, &wait.message);
         self.set(COMPLETE, false, wait.reason, &wait.message);

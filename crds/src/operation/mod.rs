@@ -9,7 +9,8 @@ pub use blocks::{
 };
 pub use status::{
     DeliveryRequest, EarlyEnd, IgnoredProblem, MachineOperationPhase, MachineOperationStatus,
-    OperationPhase, OperationWait, RebootOrder, StorageProblem, TalosOperationStatus, VolumeCheck,
+    MissedWindow, OperationPhase, OperationWait, RebootOrder, StorageProblem, TalosOperationStatus,
+    VolumeCheck,
 };
 
 use crate::{Acceptance, LocalReference, OperationKind};

@@ -65,6 +65,9 @@ pub struct TalosOperationStatus {
     /// What the operation waits for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wait: Option<Box<OperationWait>>,
+    /// Wait that has used up the last maintenance window. Ichor removes this field when the operation begins its next machine.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub missed_window: Option<Box<MissedWindow>>,
     /// Why a completed operation has left work undone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "EarlyEnd")]
@@ -144,6 +147,20 @@ pub struct OperationWait {
     /// Whether only a person can end the wait.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub needs_manual_action: bool,
+}
+
+/// A wait that has lasted until the end of a maintenance window.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct MissedWindow {
+    /// Cause of the wait, as in status.wait.cause.
+    #[schemars(length(max = 64))]
+    pub cause: String,
+    /// What the operation was waiting for.
+    #[schemars(length(max = 1024))]
+    pub message: String,
+    /// Time when Ichor found the window closed.
+    pub closed_at: Time,
 }
 
 /// Why a completed operation has left work undone.

@@ -4,7 +4,7 @@ use super::State;
 use crate::operations::preflight::{unaccepted, unconfirmed_claims};
 use crate::operations::queue::is_scheduled;
 use crate::operations::steps::pull;
-use crate::operations::{Kind, is_over, stage_titles};
+use crate::operations::{Kind, is_over, manual_action, stage_titles};
 use crate::{HasConditions as _, OperationExt as _};
 use ichor_crds::MachineOperationPhase::{Completed, InProgress, Stopped};
 use ichor_crds::conditions::WAITING;
@@ -18,10 +18,12 @@ pub fn is_unconfirmed(operation: &TalosOperation) -> bool {
 }
 
 /// Whether an operation is paused although no step has failed, unless it waits only for a
-/// maintenance window.
+/// maintenance window, and has not missed the last one.
 pub fn is_delayed(operation: &TalosOperation) -> bool {
     paused_since(operation).is_some()
-        && (!is_scheduled(operation) || pull::only_awaits_retry(operation))
+        && (!is_scheduled(operation)
+            || manual_action::active_condition(operation).is_some()
+            || pull::only_awaits_retry(operation))
 }
 
 /// Returns since when an operation has been paused by a person, or has waited for something that

@@ -203,7 +203,13 @@ fn an_upgrade_is_listed_from_its_first_step_to_its_end() {
     let mut failed = status("Paused", "InProgress");
     failed["failureReason"] = json!("it runs the old version");
     let window = "OutsideMaintenanceWindow";
+    let mut missed = waits(window, "Pending");
+    missed["conditions"] = json!([
+        condition("Waiting", "True", window, ""),
+        condition("NeedsManualAction", "True", "HealthCheckFailed", ""),
+    ]);
     for (spec, status, want) in [
+        (&talos, missed, vec![Delayed]),
         (&talos, status("InProgress", "Pending"), vec![]),
         (&talos, waits(window, "Pending"), vec![]),
         (&talos, waits("Paused", "Pending"), vec![Delayed]),

@@ -41,7 +41,12 @@ pub fn operation_steps(state: State<'_>, object: &TalosOperation) -> Vec<Step> {
     let destroys = wipe::effect_of_resume(object);
     vec![match state {
         State::Working if let Some(impasse) = operation::impasse(object) => {
-            return impasse_row(impasse.reason, object);
+            let mut steps = impasse_row(impasse.reason, object);
+            // The cause has used up the last window.
+            if waiting_reason(object) == Some(reason::OUTSIDE_WINDOW) && impasse.reason != NO_WINDOW {
+                steps.push(step("To go on before the next window", "resume --now"));
+            }
+            return steps;
         }
         State::Working => match waiting_reason(object) {
             Some(UNREACHABLE) => step(
