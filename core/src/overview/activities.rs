@@ -13,7 +13,9 @@ use crate::operations::{
 use crate::talos::calls::Method;
 use ichor_crds::MachineOperationPhase::{Completed, InProgress, Pending, Stopped};
 use ichor_crds::conditions::{POWERED_OFF, reclaim::UNREACHABLE};
-use ichor_crds::{MachineOperationStatus, OperationKind, TalosOperation};
+use ichor_crds::{
+    HealthState, MachineOperationStatus, OperationKind, TalosMachine, TalosOperation,
+};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt as _;
 use std::collections::{BTreeMap, BTreeSet};
@@ -85,9 +87,42 @@ pub(super) enum Activity {
     Returned {
         /// The boot ID that the machine had before the operation.
         from: Option<String>,
+        /// When the operation finished with the machine.
+        at: Timestamp,
         /// The time by which the services must have started.
         until: Timestamp,
     },
+}
+
+/// The last boot on which a machine was healthy, although it is not healthy now.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct LostHealth {
+    boot_id: String,
+    /// When the machine became unreachable, if it is.
+    silent_since: Option<Timestamp>,
+}
+
+impl LostHealth {
+    pub(super) fn of(machine: &TalosMachine) -> Option<Self> {
+        let status = machine.status.as_ref()?;
+        let health = status.health.as_ref()?;
+        Some(Self {
+            boot_id: status.last_healthy_boot_id.clone()?,
+            silent_since: (health.state == HealthState::Unreachable).then_some(health.since.0),
+        })
+    }
+
+    /// Whether the fault is a new one, and no part of the start that `activity` allows time for.
+    pub(super) fn is_after(&self, activity: &Activity) -> bool {
+        let Activity::Returned { from, at, .. } = activity else {
+            return false;
+        };
+        match from {
+            Some(ended_boot) => *ended_boot != self.boot_id,
+            // Without a reboot, services may restart, but the machine keeps responding.
+            None => self.silent_since >= Some(*at),
+        }
+    }
 }
 
 impl Activities {
@@ -298,7 +333,11 @@ fn activity_of(
     let returned = entry.completed_at.as_ref()?;
     let until = returned.0.checked_add(RESTART_PERIOD).ok()?;
     let from = entry.boot_id.clone();
-    (now < until).then_some(Activity::Returned { from, until })
+    (now < until).then_some(Activity::Returned {
+        from,
+        at: returned.0,
+        until,
+    })
 }
 
 /// Returns the step of a machine that an operation reboots, upgrades, wipes or powers off. Returns

@@ -1,6 +1,6 @@
 //! Assesses a machine by its conditions `Healthy` and `Ready`, and by what operations do to it.
 
-use super::activities::{Activities, Activity, RESTART_PERIOD};
+use super::activities::{Activities, Activity, LostHealth, RESTART_PERIOD};
 use super::warnings::Warning;
 use super::{Assessment, Level, SCHEDULED, minute};
 use crate::cluster::access::is_approved_control_plane;
@@ -126,6 +126,7 @@ pub struct MachineDigest {
     own: Assessment,
     /// Until this time, a machine that is starting is reported as in progress instead of broken.
     deadline: Option<Timestamp>,
+    lost_health: Option<LostHealth>,
     /// Whether the machine's last change has failed. If so, the machine gets no time to start
     /// before it is reported as broken.
     pub(super) has_failed_change: bool,
@@ -201,6 +202,7 @@ impl MachineDigest {
             is_member: Running::joined(machine).is_some(),
             etcd: read_etcd(machine),
             deadline: startup_deadline(machine, &own.reason),
+            lost_health: LostHealth::of(machine),
             is_left_off: is_left_off(machine),
             stops_upgrades: own.reason == UNREACHABLE
                 && !is_left_off(machine)
@@ -330,7 +332,11 @@ impl MachineDigest {
                         "it has rebooted, and Ichor reads it next",
                     );
                 }
-                Activity::Returned { until, .. } => deadline = deadline.max(Some(*until)),
+                Activity::Returned { until, .. } => {
+                    if !self.lost_health.iter().any(|lost| lost.is_after(activity)) {
+                        deadline = deadline.max(Some(*until));
+                    }
+                }
             }
         }
         let is_starting = STARTING_REASONS.contains(&own.reason.as_str());
@@ -571,7 +577,12 @@ fn startup_deadline(machine: &TalosMachine, why: &str) -> Option<Timestamp> {
     let joined = applied.and(status.joined_at.as_ref());
     // A change cannot explain a fault that began before it was applied.
     let sick_since = unhealthy_condition(machine).map(|fault| &fault.last_transition_time);
-    let applied_before_fault = applied.filter(|time| sick_since.is_none_or(|since| since >= *time));
+    // Nor does it explain a fault after the machine has stayed healthy with it.
+    let is_proven = status.last_healthy_boot_id.is_some()
+        && status.trial.is_none()
+        && !status.has_open_change();
+    let applied_before_fault =
+        applied.filter(|time| !is_proven && sick_since.is_none_or(|since| since >= *time));
     let times = [applied_before_fault, joined, rebooted, unready];
     let last = times.into_iter().flatten().max()?;
     let is_booting =

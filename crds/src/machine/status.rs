@@ -52,6 +52,14 @@ pub struct TalosMachineStatus {
     #[serde(default, rename = "bootID", skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub boot_id: Option<String>,
+    /// While the machine is not healthy: ID of the boot on which it last was.
+    #[serde(
+        default,
+        rename = "lastHealthyBootID",
+        skip_serializing_if = "Option::is_none"
+    )]
+    #[schemars(length(max = 64))]
+    pub last_healthy_boot_id: Option<String>,
     /// Restarts of the machine and of its kubelet that Ichor has not caused. An upgrade of Talos clears them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restarts: Option<Box<Restarts>>,

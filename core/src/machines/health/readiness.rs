@@ -1,5 +1,6 @@
 //! Decides whether a machine that runs as part of its cluster is also healthy [one-health-check].
 
+use crate::MachineExt as _;
 use crate::machines::Settings;
 use crate::machines::change::reboot::is_rebooting;
 use crate::machines::facts::Trial;
@@ -8,7 +9,7 @@ use crate::machines::facts::pod_network::awaits_pod_network;
 use crate::machines::facts::{Facts, Reading};
 use crate::machines::hold::{Hold, set_condition};
 use crate::talos::health::{Etcd, NO_LEADER};
-use crate::talos::membership::{has_joined, health, is_running, ready};
+use crate::talos::membership::{has_joined, health, is_healthy, is_running, ready};
 use ichor_crds::conditions::{ETCD_HAS_LEADER, health as health_reason, machine as reason};
 use ichor_crds::text::bounded;
 use ichor_crds::{EXPLANATION_MAX, HealthState, MachineHealth, TalosMachineStatus};
@@ -33,8 +34,9 @@ pub(crate) fn unhealthy_hold(facts: &Facts, settings: &Settings) -> Option<Hold>
     ))
 }
 
-/// Sets `status.health`. Unlike the condition `Ready`, it depends only on the reading, and not on a
-/// change that waits. It is removed if Ichor has not tried to read the machine.
+/// Sets `status.health` and `status.lastHealthyBootID`. Unlike the condition `Ready`, the health depends
+/// only on the reading, and not on a change that waits. It is removed if Ichor has not tried to read
+/// the machine.
 pub(crate) fn set_health(status: &mut TalosMachineStatus, facts: &Facts) {
     let unreachable = |text: &str| (HealthState::Unreachable, Some(text.to_owned()));
     let not_running = |text: &str| (HealthState::NotRunning, Some(text.to_owned()));
@@ -59,6 +61,11 @@ pub(crate) fn set_health(status: &mut TalosMachineStatus, facts: &Facts) {
             Some(_) | None => (HealthState::Healthy, None),
         },
     };
+    if state == HealthState::Healthy {
+        status.last_healthy_boot_id = None;
+    } else if is_healthy(&facts.machine) {
+        status.last_healthy_boot_id = facts.machine.boot_id().map(str::to_owned);
+    }
     let since = match status.health.take() {
         Some(before) if before.is_healthy() == (state == HealthState::Healthy) => before.since,
         Some(_) | None => Time(facts.now),

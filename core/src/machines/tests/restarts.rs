@@ -195,3 +195,16 @@ fn a_good_change_is_not_blamed_for_a_kubelet_that_kept_restarting_before() {
         assert_eq!(ChangeState::of(&machine).failure(), None, "{second}");
     }
 }
+
+#[test]
+fn the_last_healthy_boot_is_kept_until_the_machine_is_healthy_again() {
+    for (events, want) in [
+        ("1:reboot", None),
+        ("1:reboot 2:silent 3:silent", Some("1:reboot")),
+        ("1:silent", Some("boot-2")),
+        ("1:silent 2:reboot", None),
+    ] {
+        let status = after_events(events).status.expect("a status");
+        assert_eq!(status.last_healthy_boot_id.as_deref(), want, "{events}");
+    }
+}

@@ -5,7 +5,7 @@ use super::{MachineState, State};
 use crate::earlier::change::has_only_failed_try;
 use crate::last_change::{ChangeState, failed_patches};
 use crate::machines::reboot_since;
-use crate::overview::activities::{Activities, Activity};
+use crate::overview::activities::{Activities, Activity, LostHealth};
 use crate::talos::membership::{is_powered_off, ready};
 use crate::talos::restarts::worst_fault;
 use crate::{HasConditions as _, MachineExt as _, OperationExt as _};
@@ -110,7 +110,10 @@ impl<'a> Work<'a> {
                 && matches!(activity, Some(Activity::InProgress { .. }));
             // The step may see the machine return before the machine's own status does.
             let has_just_ended = matches!(activity, Some(Activity::Returned { from: Some(_), .. }));
-            is_running || has_just_ended
+            let is_new_fault = LostHealth::of(machine)
+                .zip(activity)
+                .is_some_and(|(lost, activity)| lost.is_after(activity));
+            is_running || (has_just_ended && !is_new_fault)
         })
     }
 }

@@ -187,3 +187,33 @@ fn an_upgrade_is_scheduled_only_if_it_will_end_every_difference() {
         assert_eq!(all.machine("a", now()).word, "Working", "{case}");
     }
 }
+
+#[test]
+fn a_machine_that_was_healthy_after_its_boot_gets_no_time_to_start() {
+    let silent = ("CurrentConfigUnavailable", "Unreachable");
+    let sick = ("Unhealthy", "Unhealthy");
+    // Columns: the fault, the boot that the operation has ended, the last healthy boot, and the level.
+    for ((reason, state), ended, last_healthy, want) in [
+        (silent, Some("boot-1"), Some("boot-2"), Broken),
+        (sick, Some("boot-1"), Some("boot-2"), Broken),
+        (silent, Some("boot-1"), Some("boot-1"), InProgress),
+        (sick, Some("boot-1"), Some("boot-1"), InProgress),
+        (sick, Some("boot-1"), None, InProgress),
+        (silent, None, Some("boot-2"), Broken),
+        (sick, None, Some("boot-2"), InProgress),
+    ] {
+        let mut down = machine("a", reason);
+        let status = &mut down["status"];
+        status["format"] = 1.into();
+        status["bootID"] = "boot-2".into();
+        status["appliedAt"] = "2026-12-01T11:56:00Z".into();
+        status["lastHealthyBootID"] = json!(last_healthy);
+        status["health"] = json!({"state": state, "since": "2026-12-01T11:59:30Z"});
+        let done = json!({"name": "a", "phase": "Completed", "bootID": ended, "completedAt": "2026-12-01T11:57:00Z"});
+        let mut all = inventory(cluster(), &[down]);
+        let completed = json!({"phase": "Completed", "machines": [done]});
+        all.insert("x", operation("reboot", &completed));
+        let found = all.machine("a", now()).level;
+        assert_eq!(found, want, "{state} {ended:?} {last_healthy:?}");
+    }
+}
