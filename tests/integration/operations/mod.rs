@@ -11,6 +11,7 @@ mod power_cut;
 mod preflight;
 mod releases;
 mod repeats;
+mod restarts;
 mod rollouts;
 pub mod storage;
 mod surprises;

@@ -5,7 +5,7 @@ use crate::cli::terminal::{check_order, check_output, run};
 use anyhow::{Context as _, Result, ensure};
 use ichor_crds::TalosOperation;
 use ichor_crds::conditions::machine::{HEALTH_CHECK_FAILED, OUTSIDE_WINDOW};
-use ichor_crds::conditions::{COMPLETE, WAITING};
+use ichor_crds::conditions::{COMPLETE, NEEDS_MANUAL_ACTION, WAITING};
 use ichor_ground::{ensure_eq, promptly};
 use ichor_simulator::{Action, Fault, NodeHandle};
 use serde_json::{Value, json};
@@ -118,9 +118,8 @@ async fn a_rollout_waits_for_its_window_and_its_checks_and_holds_nobody_up() -> 
     .await?;
     check_output(&one, 0, &["gated-worker-2 has rebooted"])?;
 
-    target
-        .set(json!({"maintenanceWindows": [{"schedule": "* * * * *", "duration": "1h"}]}))
-        .await?;
+    let open = json!({"maintenanceWindows": [{"schedule": "* * * * *", "duration": "1h"}]});
+    target.set(open.clone()).await?;
     target
         .waits(
             "gated",
@@ -137,6 +136,18 @@ async fn a_rollout_waits_for_its_window_and_its_checks_and_holds_nobody_up() -> 
         .await?;
     ensure_eq!(target.reboots(), [0, 0, 1]);
 
+    // The check uses up the window.
+    target.set(closed.clone()).await?;
+    target.waits("gated", OUTSIDE_WINDOW, "").await?;
+    let status = run(kubectl, &["status", "--cluster", "gated"], "").await?;
+    let cause = [
+        "used up the last maintenance window",
+        "ConfigMap default/gated",
+        "resume --now",
+    ];
+    check_output(&status, 3, &cause)?;
+    target.set(open).await?;
+
     // The window closes while a machine is down.
     first.fault(Fault::on("Reboot", Action::Stall { serving: false }));
     kubectl.apply(&health("OK")).await?;
@@ -144,6 +155,8 @@ async fn a_rollout_waits_for_its_window_and_its_checks_and_holds_nobody_up() -> 
     target.set(closed).await?;
     restart(&first);
     target.waits("gated", OUTSIDE_WINDOW, "").await?;
+    let scheduled = target.operations.get("gated").await?;
+    ensure_eq!(condition(&scheduled, NEEDS_MANUAL_ACTION), None);
     ensure!(!target.is_cordoned(&first).await?, "it was not finished");
     ensure_eq!(second.calls_of("Reboot").len(), 1);
     target.set(json!({"maintenanceWindows": null})).await?;
