@@ -54,7 +54,7 @@ fn every_reason_has_an_entry() -> Result<()> {
             "cluster" => "TalosCluster",
             "controller" => "The condition ControllerWarning",
             "health" => "The condition Healthy",
-            "machine" | "volume" => "TalosMachine",
+            "machine" | "restart" | "volume" => "TalosMachine",
             "operation" => "TalosOperation",
             "reclaim" => "MachineReclaim",
             "storage" => "TalosConfigPatch and TalosStorage",

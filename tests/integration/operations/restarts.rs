@@ -1,4 +1,4 @@
-//! Tests a machine and a kubelet that keep restarting [remember-restarts].
+//! Tests an automatic upgrade whose first machine keeps crashing [remember-restarts].
 
 use super::{Target, ground};
 use crate::cli::terminal::{check_output, run};
@@ -6,17 +6,15 @@ use anyhow::{Context as _, Result, ensure};
 use ichor_crds::conditions::machine::HEALTH_CHECK_FAILED;
 use ichor_crds::conditions::operation::MACHINE_RESTARTS;
 use ichor_crds::{MachineHealth, TalosMachineStatus};
-use ichor_ground::controller::NAMESPACE;
 use ichor_ground::{ClusterSetup, ensure_eq, eventually, promptly};
 use ichor_simulator::NodeHandle;
 use kube::ResourceExt as _;
 use kube::api::ListParams;
 use serde_json::json;
-use std::time::Duration;
 
 const OLD: &str = "v1.13.9";
-const CRASHING: &str = "v1.13.10";
-const CORRECTED: &str = "v1.14.3";
+const CRASHING: &str = "v1.14.3";
+const CORRECTED: &str = "v1.14.4";
 
 impl Target {
     /// Waits until the status of a machine is as wanted. Healthy machines are read only once an hour
@@ -138,7 +136,7 @@ async fn upgrade_only_the_control_plane(target: &Target) -> Result<String> {
     let policy = json!({"upgradePolicy": "automatic", "talosVersion": CRASHING});
     target.set(policy).await?;
     promptly("the control plane to be down", || !first.is_on()).await?;
-    let check = json!({"apiVersion": "v1", "kind": "ConfigMap", "namespace": "default", "name": "crashy", "expression": "true"});
+    let check = json!({"apiVersion": "v1", "kind": "ConfigMap", "namespace": "default", "name": "crashy", "expression": "has(object.data)"});
     target.set(json!({"healthChecks": [check]})).await?;
     first.hold_restart(false);
     first.power_on();
@@ -154,47 +152,4 @@ async fn upgrade_only_the_control_plane(target: &Target) -> Result<String> {
         })
         .await?;
     Ok(name)
-}
-
-#[tokio::test]
-async fn another_machine_tests_a_change_while_a_kubelet_keeps_restarting() -> Result<()> {
-    let target = Target::start("flappy", 1, 2).await?;
-    let (flapping, steady) = (
-        target.cluster.node("worker-1")?,
-        target.cluster.node("worker-2")?,
-    );
-    // Exits from before the machine has joined do not count, and the status has whole seconds.
-    tokio::time::sleep(Duration::from_secs(1)).await;
-    for _ in 0..3 {
-        flapping.kill_kubelet(Duration::ZERO);
-    }
-    target
-        .read_until(&flapping, |status| !is_healthy(status))
-        .await?;
-    target
-        .status_says(1, &["flappy-worker-1", "the kubelet keeps restarting"])
-        .await?;
-
-    let patch = json!({
-        "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosConfigPatch", "metadata": {"name": "flappy", "namespace": NAMESPACE},
-        "spec": {"clusterRef": {"name": "flappy"}, "patch": "machine: {sysctls: {vm.swappiness: '17'}}"},
-    });
-    target.cluster.kubectl().apply(&patch.to_string()).await?;
-    let has_patch = |node: &NodeHandle| {
-        node.config()
-            .is_some_and(|text| text.contains("swappiness"))
-    };
-    promptly("the patch to reach the flapping worker", || {
-        has_patch(&flapping)
-    })
-    .await?;
-    ensure!(has_patch(&steady), "the flapping worker was first");
-    let control_plane = target.cluster.node("cp-1")?;
-    promptly("the patch to reach the control plane", || {
-        has_patch(&control_plane)
-    })
-    .await?;
-    let status = target.read_until(&flapping, |_| true).await?;
-    ensure_eq!(status.failed_change, None);
-    Ok(())
 }

@@ -20,6 +20,7 @@ mod rendered;
 mod replace;
 mod requests;
 mod requeues;
+mod restarts;
 mod secret;
 mod tags;
 mod trial;
