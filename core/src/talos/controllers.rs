@@ -139,6 +139,9 @@ pub struct NextBoot {
     pub subnets: Subnets,
     /// Whether the next boot would get the time.
     pub time_servers: TimeServers,
+    /// Whether the next boot waits for Talos's default time server, which the machine now queries
+    /// without NTS.
+    pub needs_default_ntp_server: bool,
     /// The settings of the next boot with which a newer Talos would not work.
     pub obstacles: Vec<Obstacle>,
 }

@@ -15,7 +15,7 @@ pub enum TimeServers {
     NoProblemFound,
     /// No server has responded to repeated queries.
     Silent,
-    /// The check itself has failed.
+    /// The check itself has failed, or a server has only asked for fewer queries.
     Unread,
 }
 

@@ -115,9 +115,10 @@ pub async fn next_boot<F: Future<Output = Option<Config>>>(
         TIME_CHECK_TIMEOUT,
         check_time_servers(connection, machine, &configs),
     );
-    let (boot, time_servers) = tokio::join!(
+    let (boot, time_servers, needs_default_ntp_server) = tokio::join!(
         Box::pin(check_settings(connection, machine, &configs)),
-        Box::pin(time_check)
+        Box::pin(time_check),
+        Box::pin(needs_default_ntp_server(connection, machine, &configs))
     );
     let time_servers = match time_servers {
         Ok(Ok(result)) => result,
@@ -131,6 +132,7 @@ pub async fn next_boot<F: Future<Output = Option<Config>>>(
     Ok(NextBoot {
         is_unrendered,
         time_servers,
+        needs_default_ntp_server,
         ..boot
     })
 }
@@ -183,6 +185,20 @@ async fn check_time_servers(
     } else {
         TimeServers::NoProblemFound
     })
+}
+
+/// Whether the next boot waits for Talos's default time server, which the machine now queries without
+/// NTS. It is assumed if Talos does not say where its servers come from, because it causes only a warning.
+async fn needs_default_ntp_server(
+    connection: &Connection,
+    machine: &TalosMachine,
+    configs: &Configs,
+) -> bool {
+    let Some(running) = &configs.running else {
+        return false;
+    };
+    needs_time_servers(machine, configs.source, running, configs.next.as_ref())
+        && connection.has_default_ntp_server().await.unwrap_or(true)
 }
 
 fn parse(configuration: Option<String>) -> Option<Config> {

@@ -10,8 +10,8 @@ use tokio::time::timeout;
 pub(super) const TIME_QUERIES: usize = 3;
 /// Time between two queries. Public time servers limit clients that ask more often.
 const TIME_QUERY_INTERVAL: Duration = Duration::from_secs(2);
-/// Time limit for the check of the time servers. Talos waits five seconds for each response, and
-/// may first have to look up the server's name.
+/// Time limit for the check of the time servers. It must allow each query to use the whole ten
+/// seconds of a call, as it does if the name servers are silent.
 pub(super) const TIME_CHECK_TIMEOUT: Duration = Duration::from_secs(40);
 
 impl Machine {

@@ -42,8 +42,12 @@ impl Target {
     }
 
     async fn plan_of_reboot(&self, node: &NodeHandle) -> Result<String> {
-        let words = ["machine", "reboot", &node.hostname(), "--dry-run"];
-        let plan = run(self.cluster.kubectl(), &words, "").await?;
+        self.printed_plan(&["machine", "reboot", &node.hostname(), "--dry-run"])
+            .await
+    }
+
+    async fn printed_plan(&self, words: &[&str]) -> Result<String> {
+        let plan = run(self.cluster.kubectl(), words, "").await?;
         check_output(&plan, 0, &[])?;
         let text = format!("{} {}", plan.out, plan.err);
         Ok(text.split_whitespace().collect::<Vec<_>>().join(" "))
@@ -62,6 +66,66 @@ async fn an_automatic_upgrade_waits_until_the_time_server_returns() -> Result<()
     node.set_servers(true, true);
     target.completed(&upgrade).await?;
     ensure_eq!(node.talos_version(), "v1.14.3");
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_plan_judges_the_time_servers_as_the_next_boot_uses_them() -> Result<()> {
+    let setup = ClusterSetup {
+        orphans: 0,
+        kubernetes: "v1.35.0",
+        adjust: |node| {
+            "v1.13.5".clone_into(&mut node.talos_version);
+            node.dhcp_time_server = None;
+        },
+        ..ClusterSetup::new("nts")
+    };
+    let target = Target::start_as(&setup).await?;
+    target.set(json!({"driftPolicy": "warnOnly"})).await?;
+    let node = target.cluster.node("cp-1")?;
+    let upgrade = [
+        "upgrade",
+        "talos",
+        "v1.14.3",
+        "--cluster",
+        "nts",
+        "--dry-run",
+    ];
+    let plan = target.printed_plan(&upgrade).await?;
+    ensure!(plan.contains("TCP port 4460"), "{plan}");
+
+    let config = node.config().context("a configuration")?;
+    let set_server = |server: &str| {
+        node.edit_config(&format!(
+            "{config}\n---\n{{apiVersion: v1alpha1, kind: TimeSyncConfig, ntp: {{servers: ['{server}']}}}}"
+        ))
+    };
+    set_server("time.cloudflare.com")?;
+    let plan = target.printed_plan(&upgrade).await?;
+    ensure!(!plan.contains("4460") && !plan.contains(NO_TIME), "{plan}");
+
+    let kiss = Action::Refuse {
+        code: 2,
+        message: "error validating NTP response: kiss of death received".to_owned(),
+    };
+    node.fault(Fault::on("TimeCheck", kiss));
+    let plan = target.plan_of_reboot(&node).await?;
+    ensure!(
+        plan.contains("limits its rate") && !plan.contains(NO_TIME),
+        "{plan}"
+    );
+    node.clear_faults();
+
+    // The lookup of the name outlasts the call.
+    node.set_servers(true, false);
+    node.fault(Fault::on("TimeCheck", Action::Hang).times(1));
+    let plan = target.plan_of_reboot(&node).await?;
+    ensure!(plan.contains(NO_TIME), "{plan}");
+
+    node.set_servers(true, true);
+    set_server("ntp.example:123")?;
+    let plan = target.plan_of_reboot(&node).await?;
+    ensure!(plan.contains(NO_TIME), "{plan}");
     Ok(())
 }
 

@@ -123,6 +123,8 @@ pub struct NodeSpec {
     pub talos_version: String,
     /// Container mode as in the recordings, without disks and without permanent addresses of links.
     pub container: bool,
+    /// The time server that DHCP names. Without one, Talos uses its default server.
+    pub dhcp_time_server: Option<String>,
     /// Overrides of the Kubernetes Node that it registers.
     pub kubernetes_node: KubernetesNode,
 }
@@ -155,6 +157,7 @@ impl Default for NodeSpec {
             image: ImageSpec::default(),
             talos_version: "v1.14.0-beta.1".to_owned(),
             container: false,
+            dhcp_time_server: Some("ntp.example".to_owned()),
             kubernetes_node: KubernetesNode::default(),
         }
     }

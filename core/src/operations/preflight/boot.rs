@@ -2,6 +2,7 @@
 
 use super::{BootSource, Facts, Finding, Hold, Reading, Readings, by_machine};
 use crate::MachineExt as _;
+use crate::common::version::Minor;
 use crate::last_change::{ChangeState, LastChange, Release, ServerKind};
 use crate::machines::is_known_not_to_boot;
 use crate::talos::controllers::{self, NextBoot, Subnets};
@@ -15,6 +16,8 @@ const QUESTION: &str = "whether Talos can use the configuration of each machine 
 const REMEDY: &str = "Correct the configuration before the reboot";
 const TIME_QUESTION: &str = "whether the time servers of each machine respond";
 const NO_TIME: &str = "none of its time servers responds, and Talos starts neither etcd nor the kubelet without the time";
+/// The release of Talos from which its default time server uses Network Time Security (NTS).
+const NTS_RELEASE: Minor = Minor::new(1, 14);
 
 /// Returns the acceptance with which a machine reboots although it may not come back.
 pub fn boot_consent(machine: &TalosMachine) -> Acceptance {
@@ -116,9 +119,29 @@ pub(super) fn time_servers(facts: &Facts<'_>, readings: &Readings) -> Vec<Findin
         findings.push(Finding::warning(text).holding(hold));
     }
     if is_unread {
-        findings.push(Finding::unread(TIME_QUESTION, "a call to Talos has failed"));
+        let why = "a call to Talos has failed, or a server limits its rate";
+        findings.push(Finding::unread(TIME_QUESTION, why));
     }
     findings
+}
+
+/// Warns if an upgrade switches a machine from NTP to NTS, from which Talos does not fall back
+/// (`timeserver_config.go` and `ntp.go`). It is only a warning, because Talos has no call that tests
+/// a TCP port.
+pub(super) fn switch_to_nts(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding> {
+    let text = format!(
+        "Talos {NTS_RELEASE} uses NTS for its default time server, so its boot hangs if TCP port 4460 of time.cloudflare.com is blocked. Ichor cannot test that port. \
+         To keep NTP, first set machine.time.servers to [time.cloudflare.com] in a patch"
+    );
+    let affected = facts
+        .new_releases()
+        .into_iter()
+        .filter(|(machine, release)| {
+            *release >= NTS_RELEASE
+                && next_boot(&readings.next_boots, machine)
+                    .is_ok_and(|boot| boot.needs_default_ntp_server)
+        });
+    by_machine(affected.map(|(machine, _)| (machine.label(), Finding::unknown(&text))))
 }
 
 /// Holds the upgrade of a machine whose own configuration has a setting with which the new release

@@ -44,7 +44,7 @@ type Check = fn(&Facts<'_>, &Readings) -> Vec<Finding>;
 
 /// The checks, in the order in which a plan shows their findings. Data loss comes last, so that it
 /// appears right above the prompt for confirmation.
-const CHECKS: [Check; 35] = [
+const CHECKS: [Check; 36] = [
     request::downgrade,
     kubernetes::removed_apis,
     kubernetes::components,
@@ -67,6 +67,7 @@ const CHECKS: [Check; 35] = [
     boot::unrendered_changes,
     boot::failing_controllers,
     boot::time_servers,
+    boot::switch_to_nts,
     boot::new_release,
     boot::time_servers_of_restore,
     pending::blocked_changes,

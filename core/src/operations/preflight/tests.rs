@@ -853,6 +853,31 @@ fn a_setting_that_stops_the_new_release_holds_only_the_upgrade_to_that_release()
 }
 
 #[test]
+fn only_an_upgrade_that_switches_the_default_time_server_to_nts_names_its_port() {
+    let to = |version: &str| json!({"kind": "talosUpgrade", "talosUpgrade": {"version": version}});
+    for (running, request, needs_default_ntp_server, is_named) in [
+        ("v1.13.5", to("v1.14.3"), true, true),
+        ("v1.13.5", to("v1.14.3"), false, false),
+        ("v1.13.5", to("v1.13.9"), true, false),
+        ("v1.12.5", to("v1.13.9"), true, false),
+        ("v1.13.5", on_a("reboot"), true, false),
+    ] {
+        let mut case = Case::new(request.clone());
+        case.status().talos_version = Some(running.to_owned());
+        let boot = NextBoot {
+            needs_default_ntp_server,
+            ..NextBoot::default()
+        };
+        case.readings.next_boots = Ok([("a".to_owned(), Ok(boot))].into());
+        let mut plan = case.in_the_plan();
+        plan.retain(|finding| finding.text.contains("TCP port 4460"));
+        let holds: Vec<Hold> = plan.into_iter().map(|finding| finding.hold).collect();
+        let want = Vec::from_iter(is_named.then_some(Hold::Warning));
+        assert_eq!(holds, want, "{running} {request}");
+    }
+}
+
+#[test]
 fn dead_time_servers_are_a_warning_in_the_plan_of_a_restore() {
     let block = json!({"backupRef": {"name": "nightly"}, "snapshot": "s1", "confirm": "prod"});
     let mut case = Case::new(json!({"kind": "etcdRestore", "etcdRestore": block}));

@@ -1,13 +1,14 @@
 //! The time sync. Neither the kubelet nor etcd starts before it (read in `services/kubelet.go` and `services/etcd.go`).
 
+use std::net::IpAddr;
 use std::time::Instant;
 
 use super::boot::POLL;
 use super::{Node, NodeHandle, State};
 use crate::config::TimeSync;
 
-/// The server of a machine whose configuration names none. It stands for a server from DHCP, and so uses no NTS in any version.
-const DHCP_SERVER: &str = "ntp.example";
+/// The server of a machine for which neither its configuration nor DHCP names one.
+const DEFAULT_SERVER: &str = "time.cloudflare.com";
 /// The server that still responds when a test has switched the time servers off.
 const SPARE_SERVER: &str = "spare.example";
 /// The server that never responds.
@@ -22,10 +23,28 @@ impl Node {
         let mut time = configured.unwrap_or_default();
         time.is_disabled |= self.machine.spec.container;
         if time.servers.is_empty() {
-            time.servers.push(DHCP_SERVER.to_owned());
-            time.uses_nts = false;
+            let from_dhcp = self.machine.spec.dhcp_time_server.as_deref();
+            time.servers
+                .push(from_dhcp.unwrap_or(DEFAULT_SERVER).to_owned());
+            // Read in `controllers/network/timeserver_config.go`.
+            time.uses_nts = from_dhcp.is_none() && self.minor_version() >= 14;
         }
         time
+    }
+
+    /// Returns Talos's name for the source of the time servers.
+    pub(crate) fn time_server_layer(&self) -> &'static str {
+        let is_configured = self.read(|state| {
+            let config = state.config.as_ref();
+            config.is_some_and(|config| !config.inputs.time.servers.is_empty())
+        });
+        if is_configured {
+            "configuration"
+        } else if self.machine.spec.dhcp_time_server.is_some() {
+            "operator"
+        } else {
+            "default"
+        }
     }
 
     /// Waits until a time server responds, the sync is switched off, or `bootTimeout` has passed. A configuration that arrives meanwhile
@@ -34,7 +53,11 @@ impl Node {
         let start = Instant::now();
         let has_time = || {
             let time = self.time_sync();
-            let responds = |server: &String| self.read(|state| state.reaches_time_server(server));
+            // Without NTS, Talos looks up a server with a port as a name (read in `internal/pkg/ntp/ntp.go`).
+            let responds = |server: &String| {
+                let has_port = server.contains(':') && server.parse::<IpAddr>().is_err();
+                (time.uses_nts || !has_port) && self.read(|state| state.reaches_time_server(server))
+            };
             time.is_disabled
                 || time.servers.iter().any(responds)
                 || time

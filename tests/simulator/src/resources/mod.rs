@@ -101,7 +101,9 @@ pub fn list(node: &Node, namespace: &str, kind: &str) -> Vec<pb::Resource> {
         Some("StaticPods" | "StaticPodStatuses") => pods::drafts(node),
         Some("APIServerConfigs") => pods::settings(node),
         Some("KubeletConfigs" | "KubeletSpecs") => pods::kubelet(node),
-        Some("DNSUpstreams" | "TimeStatuses" | "TimeServerStatuses") => servers::drafts(node),
+        Some("DNSUpstreams" | "TimeStatuses" | "TimeServerSpecs" | "TimeServerStatuses") => {
+            servers::drafts(node)
+        }
         Some("Manifests") => pods::manifests(node),
         _ => runtime::drafts(node, kind),
     };

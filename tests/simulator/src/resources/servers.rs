@@ -11,6 +11,7 @@ pub fn drafts(node: &Node) -> Vec<Draft> {
         "timeServers: {:?}\nuseNTS: {}\n",
         time.servers, time.uses_nts
     );
+    let spec = format!("{servers}layer: {}\n", node.time_server_layer());
     let status = format!(
         "synced: {}\nsyncDisabled: {}\n",
         !node.read(State::awaits_time),
@@ -30,6 +31,13 @@ pub fn drafts(node: &Node) -> Vec<Draft> {
             "timeservers",
             "network.TimeServerSpecController",
             servers.as_str(),
+        ),
+        (
+            "network",
+            "TimeServerSpecs.net.talos.dev",
+            "timeservers",
+            "TimeServerMergeControllers.net.talos.dev",
+            spec.as_str(),
         ),
         (
             "runtime",
