@@ -5,6 +5,7 @@ use super::description::machine_identity;
 use super::etcd::address;
 use super::machines::Machines;
 use crate::access::clusters::Managed;
+use crate::runtime::clock;
 use futures::future::join_all;
 use ichor_certs::Role;
 use ichor_core::cluster::dead_members::{Membership, Reading, may_exist};
@@ -33,6 +34,7 @@ impl Machines {
             if !may_exist(&members, control_planes) {
                 return Some(Reading::AllRunning);
             }
+            let at = clock::monotonic();
             let answers = control_planes.iter().map(|machine| async move {
                 (
                     machine.name_any(),
@@ -41,6 +43,7 @@ impl Machines {
             });
             return Some(Reading::Listed {
                 members,
+                at,
                 listed_by: connection.address(),
                 memberships: BTreeMap::from_iter(join_all(answers).await),
             });
@@ -50,7 +53,11 @@ impl Machines {
 
     async fn membership(&self, cluster: &Managed, machine: &TalosMachine) -> Membership {
         match self.trace(cluster, machine).await {
-            Trace::Maintenance | Trace::Idle => Membership::None,
+            Trace::Maintenance => Membership::None,
+            Trace::Idle => self
+                .stated_hostname(cluster, machine)
+                .await
+                .map_or(Membership::None, Membership::Waiting),
             Trace::Etcd => self
                 .stated_member(cluster, machine)
                 .await
@@ -60,14 +67,24 @@ impl Machines {
     }
 
     async fn stated_member(&self, cluster: &Managed, machine: &TalosMachine) -> Option<u64> {
-        let connection = self.connect_as_reader(cluster, machine).await?;
-        if !is_same(
-            machine,
-            &machine_identity(&connection.identity().await.ok()?),
-        ) {
-            return None;
-        }
+        let connection = self.connect_to_same(cluster, machine).await?;
         connection.etcd_local_member_id().await.ok()?
+    }
+
+    async fn stated_hostname(&self, cluster: &Managed, machine: &TalosMachine) -> Option<String> {
+        let connection = self.connect_to_same(cluster, machine).await?;
+        connection.hostname().await.ok()?
+    }
+
+    /// Connects to the address of a machine, unless other hardware responds there.
+    async fn connect_to_same(
+        &self,
+        cluster: &Managed,
+        machine: &TalosMachine,
+    ) -> Option<Connection> {
+        let connection = self.connect_as_reader(cluster, machine).await?;
+        let identity = machine_identity(&connection.identity().await.ok()?);
+        is_same(machine, &identity).then_some(connection)
     }
 
     async fn connect_as_reader(

@@ -19,6 +19,7 @@ use crate::runtime::clock;
 use ichor_core::Notice;
 use ichor_core::backup::wiped::{self, EtcdState};
 use ichor_core::cilium::{self, ControlPlane, PodNetwork};
+use ichor_core::cluster::dead_members::UnnamedLearners;
 use ichor_core::cluster::{Secrets, add_health, affects_health, notices, report, versions};
 use ichor_core::cluster::{database, pressure, vip};
 use ichor_core::common::applied::is_applied;
@@ -80,6 +81,7 @@ pub fn add(_: &Args, metrics: &Metrics, manager: &mut Manager, services: &Arc<Se
         manifests: Arc::clone(&manifests),
         cilium: Arc::clone(&cilium),
         nodes: Arc::clone(&nodes),
+        learners: Memory::default(),
         known: Memory::default(),
         since: clock::now(),
         services: Arc::clone(services),
@@ -180,6 +182,7 @@ struct ClusterReconciler {
     manifests: Arc<BackgroundReads<Vec<ManifestObject>>>,
     cilium: Arc<BackgroundReads<(PodNetwork, ControlPlane)>>,
     nodes: Arc<BackgroundReads<looks::NodesAndMembers>>,
+    learners: Memory<UnnamedLearners>,
     /// The clusters that this process has seen without an automatic handover, and when it began.
     known: Memory<()>,
     since: Timestamp,
@@ -199,6 +202,7 @@ impl Reconciler for ClusterReconciler {
             self.manifests.forget(name);
             self.cilium.forget(name);
             self.nodes.forget(name);
+            self.learners.forget(name);
             self.known.forget(name);
             return Ok(Next::OnEvent);
         };

@@ -69,10 +69,16 @@ impl ClusterReconciler {
             unmanaged::report(status, cluster, &strays, clock::now());
         }
         if let Some(reading) = etcd {
+            let overdue_learners = self
+                .learners
+                .with_or_default(&cluster.name_any(), |learners| {
+                    learners.record(reading, dead_members::of(cluster))
+                });
             let facts = dead_members::Facts {
                 machines,
                 ready_nodes: &nodes.ready,
                 leaving: &leaving,
+                overdue_learners: &overdue_learners,
             };
             let dead = dead_members::find(reading, &facts);
             dead_members::report(status, cluster, dead.as_ref(), clock::now());

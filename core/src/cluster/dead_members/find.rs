@@ -12,6 +12,7 @@ use ichor_crds::{
 use kube::ResourceExt as _;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::time::Instant;
 
 /// Maximum number of dead members in the status. etcd would need 15 voting members to have a
 /// quorum with that many.
@@ -20,11 +21,13 @@ const DEAD_MAX: usize = 7;
 const NAME_MAX: usize = 63;
 
 /// What a control plane says about its own member.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Membership {
     /// It states the ID of its member.
     Member(u64),
-    /// It is in maintenance mode, or has no data of etcd.
+    /// It has no data of etcd, and waits to join under this host name.
+    Waiting(String),
+    /// It is in maintenance mode, or has no data of etcd and does not state its host name.
     None,
     /// It does not respond, or is still starting.
     Unknown,
@@ -40,6 +43,8 @@ pub enum Reading {
         /// The members. They are read before the memberships. Otherwise, the member of a machine
         /// that joins in between would seem to have no machine.
         members: Vec<Member>,
+        /// When the members were read.
+        at: Instant,
         /// The address of the control plane that has listed the members.
         listed_by: IpAddr,
         /// The answers of the control planes, by the names of their TalosMachines.
@@ -56,6 +61,8 @@ pub struct Facts<'a> {
     pub ready_nodes: &'a [ReadyNode],
     /// The result of [`leaving_members`].
     pub leaving: &'a BTreeSet<String>,
+    /// The result of [`UnnamedLearners::record`](super::UnnamedLearners::record).
+    pub overdue_learners: &'a BTreeSet<u64>,
 }
 
 /// Whether a machine is an approved control plane, or has etcd although it was approved as a worker.
@@ -96,6 +103,7 @@ pub fn find(reading: &Reading, facts: &Facts<'_>) -> Option<DeadMembers> {
         members,
         listed_by,
         memberships,
+        ..
     } = reading
     else {
         return None;
@@ -104,10 +112,9 @@ pub fn find(reading: &Reading, facts: &Facts<'_>) -> Option<DeadMembers> {
     for machine in approved(facts).filter(|machine| runs_etcd(machine)) {
         let membership = memberships
             .get(&machine.name_any())
-            .copied()
-            .unwrap_or(Membership::Unknown);
+            .unwrap_or(&Membership::Unknown);
         let is_own = |member: &Member| belongs_to(member, machine, membership);
-        if membership == Membership::Unknown && !members.iter().any(is_own) {
+        if *membership == Membership::Unknown && !members.iter().any(is_own) {
             return None;
         }
         left_over.retain(|member| !is_own(member));
@@ -133,15 +140,26 @@ fn voters(members: &[Member]) -> impl Iterator<Item = &Member> {
     members.iter().filter(|member| !member.learner)
 }
 
-fn belongs_to(member: &Member, machine: &TalosMachine, membership: Membership) -> bool {
+fn belongs_to(member: &Member, machine: &TalosMachine, membership: &Membership) -> bool {
     let has_name = node_of(machine).is_some_and(|node| is_named_like(member, &node));
     match membership {
-        Membership::Member(id) => member.id == id,
+        Membership::Member(id) => member.id == *id,
         // When the machine joins, Talos removes an old member with the same host name. A member
         // that only has the same address stays, and etcd refuses the machine.
-        Membership::None => has_name,
+        Membership::Waiting(hostname) => is_replaced_by(&member.hostname, hostname),
+        Membership::None => match &machine.spec.hostname {
+            Some(hostname) => is_replaced_by(&member.hostname, hostname),
+            // The name of a Node does not show the case of its host name.
+            None => has_name,
+        },
         Membership::Unknown => has_name || has_address_of(member, machine),
     }
+}
+
+/// Whether Talos removes the member with this name when a machine with this host name joins. It
+/// drops the domain, and then compares exactly (`addMember` in `services/etcd.go`).
+pub(super) fn is_replaced_by(member: &str, hostname: &str) -> bool {
+    hostname.split('.').next() == Some(member)
 }
 
 /// Whether a member has a ready Node. The Node of an approved machine does not count: a new machine
@@ -165,6 +183,7 @@ fn may_be_joining(member: &Member, facts: &Facts<'_>) -> bool {
     };
     member.learner
         && member.hostname.is_empty()
+        && !facts.overdue_learners.contains(&member.id)
         && (approved(facts).any(|machine| has_address_of(member, machine)) || has_node())
 }
 
@@ -202,7 +221,7 @@ fn has_address_of(member: &Member, machine: &TalosMachine) -> bool {
 fn describe(member: &Member, facts: &Facts<'_>) -> DeadMember {
     DeadMember {
         name: as_word(&member.hostname),
-        id: format!("{:016x}", member.id),
+        id: status_id(member),
         address: member.addresses.first().copied(),
         address_taken_by: approved(facts)
             .filter(|machine| has_address_of(member, machine))
@@ -210,6 +229,11 @@ fn describe(member: &Member, facts: &Facts<'_>) -> DeadMember {
             .min(),
         learner: member.learner,
     }
+}
+
+/// Returns the ID of a member as the status has it.
+pub(super) fn status_id(member: &Member) -> String {
+    format!("{:016x}", member.id)
 }
 
 /// Keeps only the characters of a host name. The name comes from a machine and is printed among

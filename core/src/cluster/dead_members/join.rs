@@ -2,14 +2,21 @@
 //!
 //! Talos first removes a member with the host name of the new machine, and then adds a learner. etcd
 //! refuses a second learner, and a second member at one address. It also requires that the connected
-//! voting members are a quorum of the enlarged cluster, or before version 3.6.11, that all of them
-//! are connected. A cluster with one voting member may always grow.
+//! voting members are a quorum of the enlarged cluster, or before versions 3.5.30 and 3.6.11, that
+//! all of them are connected (`mayAddMember` in `etcdserver/server.go`). A cluster with one voting
+//! member may always grow.
 
+use super::find::is_replaced_by;
+use crate::MachineExt as _;
 use crate::cluster::quorum::majority;
 use crate::common::text::{listed, namespace_flag};
+use crate::common::version::Minor;
 use crate::talos::address::addresses;
-use ichor_crds::{DeadMember, DeadMembers, TalosCluster, TalosMachine, node_name};
+use ichor_crds::{DeadMember, DeadMembers, TalosCluster, TalosMachine};
 use kube::ResourceExt as _;
+
+/// The release from which Talos takes over a learner at its own address that has never started.
+const TAKEOVER_RELEASE: Minor = Minor::new(1, 14);
 
 /// Why a control plane does not join etcd.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,22 +36,27 @@ pub fn obstacle_to(
     cluster: &TalosCluster,
 ) -> Option<Obstacle> {
     let mut remaining = dead.clone();
-    if let Some(name) = name.and_then(node_name) {
-        remove_named(&mut remaining, &name);
-    }
-    if remaining.members.is_empty() {
-        return None;
+    if let Some(name) = name {
+        remove_named(&mut remaining, name);
     }
     let has_its_address = |member: &DeadMember| {
         addresses(machine).any(|address| Some(address.ip()) == member.address)
     };
+    if machine.talos_version().and_then(Minor::of) >= Some(TAKEOVER_RELEASE) {
+        remaining
+            .members
+            .retain(|member| !(has_never_started(member) && has_its_address(member)));
+    }
+    if remaining.members.is_empty() {
+        return None;
+    }
     let is_certain = has_learner(&remaining)
         || lacks_quorum_to_grow(&remaining)
         || remaining.members.iter().any(has_its_address);
     let subject = if is_certain {
         "etcd"
     } else {
-        "before version 3.6.11, etcd"
+        "before version 3.6.11 (in 3.5, before 3.5.30), etcd"
     };
     let labels: Vec<String> = remaining.members.iter().map(label).collect();
     let text = format!(
@@ -63,18 +75,23 @@ pub(super) fn describe_joins(dead: &DeadMembers) -> &'static str {
     } else if lacks_quorum_to_grow(dead) {
         "No control plane can join under a new host name"
     } else {
-        "Before etcd 3.6.11, no control plane can join under a new host name"
+        "Before etcd 3.6.11 (in 3.5, before 3.5.30), no control plane can join under a new host name"
     }
 }
 
 fn remove_named(dead: &mut DeadMembers, name: &str) {
-    let is_named = |member: &DeadMember| node_name(&member.name).as_deref() == Some(name);
+    let is_named = |member: &DeadMember| is_replaced_by(&member.name, name);
     let voters = dead
         .members
         .iter()
         .filter(|member| is_named(member) && !member.learner);
     dead.voters = dead.voters.saturating_sub(voters.count());
     dead.members.retain(|member| !is_named(member));
+}
+
+/// Whether a member is a learner that has never started, and so has neither a name nor data.
+pub(super) fn has_never_started(member: &DeadMember) -> bool {
+    member.learner && member.name.is_empty()
 }
 
 fn has_learner(dead: &DeadMembers) -> bool {

@@ -1,7 +1,7 @@
 //! Stores the dead members in the status of a cluster, and words the advice that every view gives
 //! about them.
 
-use super::join::{describe_joins, label, living_voters};
+use super::join::{describe_joins, has_never_started, label, living_voters};
 use crate::cluster::quorum::majority;
 use crate::common::text::namespace_flag;
 use ichor_crds::conditions::DEAD_ETCD_MEMBERS;
@@ -65,6 +65,10 @@ pub fn among(
 pub fn describe(dead: &DeadMembers) -> String {
     let mut sentences = Vec::new();
     for member in &dead.members {
+        if has_never_started(member) {
+            sentences.push(format!("etcd learner {} has never started", member.id));
+            continue;
+        }
         let kind = if member.learner { "learner" } else { "member" };
         sentences.push(format!(
             "etcd {kind} {} has no approved machine and no ready Node",
@@ -102,7 +106,11 @@ pub fn advice(dead: &DeadMembers, cluster: &TalosCluster) -> Vec<Advice> {
     let name = cluster.name_any();
     let flag = namespace_flag(cluster.metadata.namespace.as_deref());
     let mut advice = Vec::new();
-    for member in &dead.members {
+    for member in dead
+        .members
+        .iter()
+        .filter(|member| !has_never_started(member))
+    {
         let place = if member.address_taken_by.is_some() {
             " at another address"
         } else {
@@ -124,25 +132,39 @@ pub fn advice(dead: &DeadMembers, cluster: &TalosCluster) -> Vec<Advice> {
             }),
         });
     }
+    let had_machine = !advice.is_empty();
+    let verb = if had_machine { "Otherwise, get" } else { "Get" };
     advice.push(Advice {
-        text: "Otherwise, get a talosconfig for the next command".to_owned(),
+        text: format!("{verb} a talosconfig for the next command"),
         command: Some(format!(
             "ichor talosconfig --cluster {name} --role os:admin{flag}"
         )),
     });
     let through = dead.listed_by;
     advice.extend(dead.members.iter().map(|member| Advice {
-        text: format!(
-            "Remove {} from etcd only if it is gone for good",
-            name_or_id(member)
-        ),
+        text: if has_never_started(member) {
+            format!("Remove {} from etcd. It has no data", member.id)
+        } else {
+            format!(
+                "Remove {} from etcd only if it is gone for good",
+                name_or_id(member)
+            )
+        },
         command: Some(format!(
             "talosctl etcd remove-member {} -e {through} -n {through}",
             member.id
         )),
     }));
-    // A command for kubectl could reach the cluster in which Ichor runs, instead of this one.
-    advice.push(Advice { text: "This report ends within a minute after that. Delete the old Node if it remains, and approve a new machine with --role controlplane".to_owned(), command: None });
+    let last_step = if had_machine {
+        // A command for kubectl could reach the cluster in which Ichor runs, instead of this one.
+        "Delete the old Node if it remains, and approve a new machine with --role controlplane"
+    } else {
+        "Reboot a control plane that has waited to join for more than 30 minutes"
+    };
+    advice.push(Advice {
+        text: format!("This report ends within a minute after that. {last_step}"),
+        command: None,
+    });
     advice
 }
 
@@ -157,7 +179,7 @@ pub fn paragraphs(dead: &DeadMembers, cluster: &TalosCluster) -> Vec<String> {
     std::iter::once(describe(dead)).chain(steps).collect()
 }
 
-/// Returns the name of a member, or its ID if it has never started and so has no name.
+/// Returns the name of a member, or its ID if it has none.
 fn name_or_id(member: &DeadMember) -> &str {
     if member.name.is_empty() {
         &member.id

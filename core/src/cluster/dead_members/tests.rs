@@ -7,6 +7,7 @@ use k8s_openapi::jiff::Timestamp;
 use serde_json::{from_value, json};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
+use std::time::{Duration, Instant};
 
 fn address(host: u8) -> IpAddr {
     IpAddr::from([10, 5, 0, host])
@@ -64,6 +65,15 @@ impl Case {
     }
 
     fn dead(&self) -> Option<DeadMembers> {
+        self.dead_at(Instant::now(), &mut UnnamedLearners::default(), None)
+    }
+
+    fn dead_at(
+        &self,
+        at: Instant,
+        learners: &mut UnnamedLearners,
+        reported: Option<&DeadMembers>,
+    ) -> Option<DeadMembers> {
         let machines: Vec<_> = self
             .control_planes
             .iter()
@@ -71,11 +81,12 @@ impl Case {
             .collect();
         let reading = Reading::Listed {
             members: self.members.clone(),
+            at,
             listed_by: address(1),
             memberships: self
                 .control_planes
                 .iter()
-                .map(|(machine, membership)| (machine.label(), *membership))
+                .map(|(machine, membership)| (machine.label(), membership.clone()))
                 .collect(),
         };
         find(
@@ -84,6 +95,7 @@ impl Case {
                 machines: &machines,
                 ready_nodes: &self.ready_nodes,
                 leaving: &self.leaving,
+                overdue_learners: &learners.record(&reading, reported),
             },
         )
     }
@@ -140,13 +152,71 @@ fn a_learner_without_a_name_is_dead_unless_a_machine_may_have_added_it() {
 }
 
 #[test]
+fn a_learner_that_does_not_start_is_reported_after_five_minutes_even_at_the_address_of_a_machine() {
+    let mut case = Case::new()
+        .learner("")
+        .machine("new", 3, Membership::Waiting("new".to_owned()));
+    let start = Instant::now();
+    let minute = |number| start + Duration::from_mins(number);
+    let mut learners = UnnamedLearners::default();
+    assert_eq!(case.dead_at(minute(0), &mut learners, None), None);
+    assert_eq!(case.dead_at(minute(4), &mut learners, None), None);
+    let dead = case
+        .dead_at(minute(5), &mut learners, None)
+        .expect("a report");
+    assert_eq!(
+        paragraphs(&dead, &cluster())[1..],
+        [
+            "Get a talosconfig for the next command: ichor talosconfig --cluster prod --role os:admin -n lab",
+            "Remove 0000000000000003 from etcd. It has no data: talosctl etcd remove-member 0000000000000003 -e 10.5.0.1 -n 10.5.0.1",
+            "This report ends within a minute after that. Reboot a control plane that has waited to join for more than 30 minutes",
+        ]
+    );
+    let of_new_leader = case.dead_at(minute(6), &mut UnnamedLearners::default(), Some(&dead));
+    assert_eq!(of_new_leader.as_ref(), Some(&dead));
+
+    for (version, is_blocked) in [("v1.13.9", true), ("v1.14.0", false)] {
+        let machine = &mut case.control_planes[2].0;
+        machine.status.get_or_insert_default().talos_version = Some(version.to_owned());
+        let obstacle = obstacle_to(&dead, machine, Some("new"), &cluster());
+        assert_eq!(obstacle.is_some(), is_blocked, "{version}");
+    }
+
+    // The learner was removed, and the machine has added another.
+    case.members[2].id = 4;
+    assert_eq!(case.dead_at(minute(7), &mut learners, Some(&dead)), None);
+}
+
+#[test]
+#[rustfmt::skip]
+fn talos_replaces_only_a_member_with_exactly_its_host_name() {
+    let waiting = |hostname: &str| Membership::Waiting(hostname.to_owned());
+    for (member, machine, membership, is_dead) in [
+        ("cp-3", "cp-3.lan", Membership::None, false),
+        ("CP-3", "cp-3", Membership::None, true),
+        ("cp_3", "cp-3", Membership::None, true),
+        ("CP-3", "unnamed", waiting("CP-3"), false),
+        ("CP-3", "unnamed", waiting("cp-3"), true),
+        ("cp-3", "unnamed", waiting("CP-3"), true),
+    ] {
+        let mut case = Case::new().machine(machine, 9, membership.clone());
+        member.clone_into(&mut case.members[2].hostname);
+        assert_eq!(case.dead().is_some(), is_dead, "{member} {machine} {membership:?}");
+    }
+    let mut case = Case::new().machine("cp-3", 9, waiting("cp-3"));
+    "CP-3".clone_into(&mut case.members[2].hostname);
+    let dead = case.dead().expect("a report");
+    assert!(obstacle_to(&dead, &case.control_planes[2].0, Some("cp-3"), &cluster()).is_some());
+}
+
+#[test]
 fn a_dead_learner_blocks_joins_and_does_not_count_in_the_quorum() {
     let case = Case::new().learner("");
     let dead = case.dead().expect("a report");
     assert_eq!((dead.voters, join::living_voters(&dead)), (2, 2));
     assert_eq!(
         describe(&dead),
-        "etcd learner 0000000000000003 has no approved machine and no ready Node. etcd allows only one learner, so no control plane can join"
+        "etcd learner 0000000000000003 has never started. etcd allows only one learner, so no control plane can join"
     );
 }
 
@@ -173,6 +243,7 @@ fn a_join_is_blocked_unless_etcd_has_a_quorum_to_grow_or_talos_replaces_the_memb
         assert_eq!(is_certain, want, "{voters} {is_learner} {name} {host}");
         if let Some(Obstacle { text, .. }) = obstacle {
             assert!(text.contains("cp-3 (0000000000000003)"), "{text}");
+            assert_eq!(text.contains("3.5.30"), want == Some(false), "{text}");
         }
     }
 }
