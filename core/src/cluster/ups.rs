@@ -22,6 +22,8 @@ pub struct UpsReading {
     pub low_runtime: Option<Duration>,
     /// Any unusual combination of status flags.
     pub flags: Flags,
+    /// Whether the flag `FSD` is set, with any supply. It stays set until `upsd` restarts.
+    pub is_forced: bool,
 }
 
 /// What the flags of a UPS say beyond its supply.
@@ -126,6 +128,7 @@ impl UpsReading {
             runtime: parse_seconds(runtime, RUNTIME),
             low_runtime: parse_seconds(low_runtime, LOW_RUNTIME),
             flags,
+            is_forced: has("FSD"),
         })
     }
 }

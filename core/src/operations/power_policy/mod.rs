@@ -29,6 +29,10 @@ const MARGIN: Duration = Duration::from_mins(1);
 /// UPS would never cut its outlets, and nothing would power the machines on again.
 const MIN_OUTAGE: Duration = Duration::from_secs(20);
 
+/// Time after which NUT's forced shutdown does not count for a new outage. NUT would have cut the
+/// outlets by then, so the flag is only left over.
+const FORCED_SHUTDOWN_DURATION: Duration = Duration::from_mins(15);
+
 /// The parsed `spec.powerCut` of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Policy {
@@ -49,6 +53,9 @@ pub struct Watch {
     silence: Option<(UpsError, Duration)>,
     /// The times of the first and the last reading in the current outage.
     outage: Option<(Instant, Instant)>,
+    /// When NUT's forced shutdown began. `None` if its flag is not set, or may be left over from
+    /// an earlier outage.
+    forced_at: Option<Instant>,
     /// Whether the UPS reported a runtime of 0 on mains. Such a UPS cannot estimate its runtime.
     lacks_runtime: bool,
     /// The name of the last shutdown for the current outage.
@@ -121,6 +128,7 @@ impl Watch {
 
     /// Records a reading. A reading on mains ends the outage.
     pub fn answered(&mut self, mut reading: UpsReading, at: Instant) {
+        self.forced_at = self.start_of_forced_shutdown(reading, at);
         let is_zero = reading.runtime == Some(Duration::ZERO);
         if reading.supply == Supply::Mains {
             self.shutdown = None;
@@ -137,6 +145,22 @@ impl Watch {
         self.last = Some(reading);
         self.silence = None;
         self.is_reading_used_up = false;
+    }
+
+    /// Returns the value of `forced_at` after a new reading.
+    fn start_of_forced_shutdown(&self, reading: UpsReading, at: Instant) -> Option<Instant> {
+        if !reading.is_forced {
+            return None;
+        }
+        let is_on_battery = reading.supply != Supply::Mains;
+        // On mains, a first reading may follow the boot after NUT has cut the outlets.
+        let is_new_flag = self.last.map_or(is_on_battery, |last| !last.is_forced);
+        if is_new_flag {
+            return Some(at);
+        }
+        let is_new_outage = is_on_battery && self.outage.is_none();
+        self.forced_at
+            .filter(|forced_at| !is_new_outage || at - *forced_at < FORCED_SHUTDOWN_DURATION)
     }
 
     /// Records that the UPS could not be read. `silent_for` is the time since it last responded.
@@ -159,6 +183,9 @@ impl Watch {
         }
         match self.last.map(|reading| reading.supply) {
             None => Need::Unknown,
+            // NUT never calls off a forced shutdown, and cuts the outlets even if the mains have
+            // returned (`forceshutdown` in `upsmon.c`).
+            Some(Supply::Mains) if self.forced_at.is_some() => Need::Shutdown,
             Some(Supply::Mains) => Need::Nothing,
             Some(Supply::Battery | Supply::LowBattery) => Need::Shutdown,
         }

@@ -25,6 +25,7 @@ fn reading(supply: Supply, seconds: Option<u64>) -> UpsReading {
         runtime: seconds.map(Duration::from_secs),
         low_runtime: None,
         flags: Flags::Plain,
+        is_forced: false,
     }
 }
 
@@ -195,6 +196,39 @@ fn a_new_leader_creates_a_shutdown_unless_an_earlier_one_takes_care_of_the_machi
             want,
             "{created} {status}"
         );
+    }
+}
+
+#[test]
+#[rustfmt::skip]
+fn the_mains_cancel_no_shutdown_if_nut_has_forced_one_during_this_outage() {
+    let mut cluster = snapshot(OperationKind::Shutdown).cluster.expect("a cluster");
+    cluster.spec.power_cut = Some(PowerCut {
+        ups: "rack@nas.example".to_owned(),
+        within: "3m".to_owned(),
+        warn_only: None,
+    });
+    // Each reading has its time in minutes.
+    for (what, readings, want) in [
+        ("no flag", &[(0, "OB LB"), (1, "OL LB")][..], Need::Nothing),
+        ("set on battery", &[(0, "OB"), (1, "FSD OB LB"), (2, "FSD OL")], Need::Shutdown),
+        ("set between two readings", &[(0, "OB LB"), (1, "FSD OL")], Need::Shutdown),
+        ("a new leader in the outage", &[(0, "FSD OB"), (1, "FSD OL")], Need::Shutdown),
+        ("a long outage", &[(0, "OB"), (1, "FSD OB"), (30, "FSD OB"), (31, "FSD OL")], Need::Shutdown),
+        ("the mains flicker", &[(0, "FSD OB"), (1, "FSD OL"), (2, "FSD OB"), (3, "FSD OL")], Need::Shutdown),
+        ("cleared", &[(0, "FSD OB"), (1, "FSD OL"), (2, "OL")], Need::Nothing),
+        ("after the boot", &[(0, "FSD OL")], Need::Nothing),
+        ("set before this process", &[(0, "FSD OL"), (1, "FSD OB"), (2, "FSD OL")], Need::Nothing),
+        ("set in an earlier outage", &[(0, "FSD OB"), (1, "FSD OL"), (60, "FSD OB"), (61, "FSD OL")], Need::Nothing),
+    ] {
+        let start = start();
+        let mut watch = Watch::default();
+        for (minute, flags) in readings {
+            watch.answered(parsed(flags, 1800, 60), start + Duration::from_mins(*minute));
+        }
+        assert_eq!(watch.need(Some(&cluster)), want, "{what}");
+        let started = decide(&facts(&cluster, &policy(false)), &mut watch);
+        assert_eq!(started, None, "{what}: no shutdown starts on mains");
     }
 }
 
