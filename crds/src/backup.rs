@@ -133,7 +133,7 @@ pub struct S3Destination {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 64))]
     pub region: Option<String>,
-    /// Puts the bucket name into the path of URLs instead of the host name. Many services other than Amazon S3 require this.
+    /// Puts the bucket name into the path of URLs instead of the host name. Many services other than Amazon S3 require this. It is the default for a name with a dot over HTTPS.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub path_style: Option<bool>,
     /// Secret in the same namespace with the keys "accessKeyID" and "secretAccessKey". Temporary credentials also need "sessionToken".

@@ -105,22 +105,26 @@ fn compress(mut parts: mpsc::Receiver<Vec<u8>>, output: impl Write) -> Result<Co
 }
 
 /// Returns an encryptor for these public keys, or `None` if there are no keys.
-#[allow(
-    deprecated,
-    reason = "age-keygen makes such keys, and admission accepts no others"
-)]
 fn encryptor(recipients: &[String]) -> Result<Option<age::Encryptor>> {
     let keys = recipients
         .iter()
-        .map(|recipient| recipient.parse())
-        .collect::<Result<Vec<age::x25519::Recipient>, _>>()
+        .map(|recipient| parse_recipient(recipient))
+        .collect::<Result<Vec<_>, _>>()
         .map_err(|_| anyhow!("spec.encryption.recipients has a key that is not valid"))?;
     if keys.is_empty() {
         return Ok(None);
     }
-    let encryptor =
-        age::Encryptor::with_recipients(keys.iter().map(|public| public as &dyn age::Recipient))?;
+    let encryptor = age::Encryptor::with_recipients(keys.iter().map(Box::as_ref))?;
     Ok(Some(encryptor))
+}
+
+/// Parses a public key from `age-keygen`, with or without `-pq`.
+#[allow(deprecated, reason = "age-keygen makes X25519 keys by default")]
+fn parse_recipient(text: &str) -> Result<Box<dyn age::Recipient>, &'static str> {
+    match text.parse::<age::pq::Recipient>() {
+        Ok(key) => Ok(Box::new(key)),
+        Err(_) => Ok(Box::new(text.parse::<age::x25519::Recipient>()?)),
+    }
 }
 
 /// Encrypts a small file.

@@ -66,11 +66,14 @@ impl Bucket {
                 .ok_or_else(|| format!("Secret {name} has no key {key}"))
         };
         let [id, key] = S3_KEYS.map(read);
+        // The wildcard in a certificate covers one label, so it does not match a bucket with a dot:
+        // https://docs.aws.amazon.com/AmazonS3/latest/userguide/VirtualHosting.html
+        let breaks_certificate = s3.bucket.contains('.') && !s3.endpoint.starts_with("http://");
         Ok(Self {
             endpoint: s3.endpoint.clone(),
             name: s3.bucket.clone(),
             region: s3.region.clone(),
-            is_path_style: s3.path_style == Some(true),
+            is_path_style: s3.path_style.unwrap_or(breaks_certificate),
             keys: [id?, key?],
             token: read(S3_TOKEN_KEY).ok(),
             ca: s3.ca_bundle.clone(),

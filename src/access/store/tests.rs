@@ -20,6 +20,11 @@ async fn listen(token: Option<&str>) -> (TcpListener, Store) {
     let endpoint = format!("http://{}", listener.local_addr().expect("an address"));
     let s3 =
         json!({"endpoint": endpoint, "bucket": "backups", "credentialsSecretRef": {"name": "s3"}});
+    let store = Store::s3(&bucket(s3, token), "prod").expect("a store");
+    (listener, store)
+}
+
+fn bucket(s3: serde_json::Value, token: Option<&str>) -> Bucket {
     let s3 = serde_json::from_value(s3).expect("a destination");
     let keys = [("accessKeyID", "id"), ("secretAccessKey", "key")].into_iter();
     let keys = keys.chain(token.map(|it| ("sessionToken", it)));
@@ -28,8 +33,7 @@ async fn listen(token: Option<&str>) -> (TcpListener, Store) {
         data: Some(data.collect()),
         ..Secret::default()
     };
-    let bucket = Bucket::of(&s3, Some(&secret), true).expect("a bucket");
-    (listener, Store::s3(&bucket, "prod").expect("a store"))
+    Bucket::of(&s3, Some(&secret), true).expect("a bucket")
 }
 
 async fn answer(rule: Rule, request: Request) -> Response {
@@ -104,4 +108,48 @@ async fn a_broken_connection_is_not_blamed_on_the_endpoint() {
         assert!(error.contains(want), "{answer:?}: {error}");
         server.abort();
     }
+}
+
+#[test]
+fn a_bucket_with_a_dot_stays_out_of_the_host_name_of_a_certificate() {
+    for (scheme, name, path_style, want) in [
+        ("https", "backups", None, false),
+        ("https", "backups", Some(true), true),
+        ("https", "backups.example.com", None, true),
+        ("https", "backups.example.com", Some(false), false),
+        ("http", "backups.example.com", None, false),
+    ] {
+        let s3 = json!({
+            "endpoint": format!("{scheme}://s3.example.com"), "bucket": name,
+            "pathStyle": path_style, "credentialsSecretRef": {"name": "s3"},
+        });
+        assert_eq!(bucket(s3.clone(), None).is_path_style, want, "{s3}");
+    }
+}
+
+#[test]
+fn a_post_quantum_identity_decrypts_what_is_encrypted_for_its_public_key() {
+    use age::secrecy::ExposeSecret as _;
+    let identity = age::pq::Identity::generate();
+    let recipients = [identity.to_public().to_string()];
+    let file = format!(
+        "# public key: {}\n{}\n",
+        recipients[0],
+        identity.to_string().expose_secret()
+    );
+    let identities = Identities::parse(file.as_bytes()).expect("an identity");
+    assert!(identities.match_any(&recipients));
+
+    let encrypted = encrypt(b"content", &recipients).expect("a file");
+    let plain = identities.open(encrypted.as_slice()).expect("a reader");
+    assert_eq!(std::io::read_to_string(plain).expect("text"), "content");
+
+    let others = [age::pq::Identity::generate().to_public().to_string()];
+    assert!(!identities.match_any(&others));
+    let encrypted = encrypt(b"content", &others).expect("a file");
+    let error = identities
+        .open(encrypted.as_slice())
+        .err()
+        .expect("an error");
+    assert!(error.is::<WrongKey>());
 }

@@ -27,7 +27,29 @@ pub struct WrongKey;
 
 /// Private keys of age. The type has no `Debug`, so that the keys cannot be logged.
 #[derive(Clone, Default)]
-pub struct Identities(Arc<Vec<age::x25519::Identity>>);
+pub struct Identities(Arc<Vec<Identity>>);
+
+/// A private key from `age-keygen`, with or without `-pq`.
+struct Identity {
+    private: Box<dyn age::Identity + Send + Sync>,
+    public: String,
+}
+
+impl Identity {
+    fn parse(line: &str) -> Option<Self> {
+        if let Ok(key) = line.parse::<age::pq::Identity>() {
+            return Some(Self {
+                public: key.to_public().to_string(),
+                private: Box::new(key),
+            });
+        }
+        let key: age::x25519::Identity = line.parse().ok()?;
+        Some(Self {
+            public: key.to_public().to_string(),
+            private: Box::new(key),
+        })
+    }
+}
 
 impl Identities {
     /// Parses a file from `age-keygen`. An error never quotes the file.
@@ -42,7 +64,7 @@ impl Identities {
             } else {
                 "not"
             };
-            line.parse().map_err(|_| {
+            Identity::parse(line).ok_or_else(|| {
                 anyhow!("line {number} is {hint} an identity of age (AGE-SECRET-KEY-1...)")
             })
         });
@@ -58,7 +80,7 @@ impl Identities {
     pub fn match_any(&self, recipients: &[String]) -> bool {
         self.0
             .iter()
-            .any(|identity| recipients.contains(&identity.to_public().to_string()))
+            .any(|identity| recipients.contains(&identity.public))
     }
 
     /// Returns a reader for the plain content of a file, which may be encrypted, compressed, both
@@ -70,7 +92,10 @@ impl Identities {
                 !self.0.is_empty(),
                 "it is encrypted, and needs an identity of age: --identity FILE, or identitySecretRef"
             );
-            let keys = self.0.iter().map(|identity| identity as &dyn age::Identity);
+            let keys = self
+                .0
+                .iter()
+                .map(|identity| &*identity.private as &dyn age::Identity);
             match age::Decryptor::new_buffered(file).and_then(|decryptor| decryptor.decrypt(keys)) {
                 Ok(plain) => Box::new(plain),
                 Err(age::DecryptError::NoMatchingKeys) => return Err(WrongKey.into()),

@@ -169,6 +169,24 @@ async fn invalid_fields_are_rejected() {
 }
 
 #[tokio::test]
+async fn a_post_quantum_key_is_accepted_unless_it_is_mistyped_or_mixed_with_others() {
+    // Created with age-keygen -pq; the identity was deleted.
+    let key = include_str!("post-quantum-recipient.txt").trim();
+    for (keys, want) in [
+        (json!([key]), ""),
+        (
+            json!([key[..key.len() - 1]]),
+            "is not a valid age public key",
+        ),
+        (json!([key, RECIPIENT]), "use keys of one kind"),
+    ] {
+        let encryption = json!({"recipients": keys});
+        let response = create(stub(), &backup(&[("/spec/encryption", encryption)])).await;
+        response.check(want);
+    }
+}
+
+#[tokio::test]
 async fn snapshots_are_never_sent_unencrypted_and_the_cluster_is_immutable() {
     let clear = backup(&[
         (
