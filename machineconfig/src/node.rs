@@ -15,6 +15,14 @@ const KUBELET_LABELS: Fields = [
     (MAIN, "/machine/kubelet/extraArgs/node-labels"),
     ("KubeletConfig", "/extraArgs/node-labels"),
 ];
+const KUBELET_TAINTS: Fields = [
+    (MAIN, "/machine/kubelet/extraConfig/registerWithTaints"),
+    ("KubeletConfig", "/config/registerWithTaints"),
+];
+const KUBELET_TAINTS_ARGUMENT: Fields = [
+    (MAIN, "/machine/kubelet/extraArgs/register-with-taints"),
+    ("KubeletConfig", "/extraArgs/register-with-taints"),
+];
 
 /// The keys of labels and taints that are new after a patch, or have another value.
 #[derive(Clone, Debug)]
@@ -25,6 +33,8 @@ pub struct NodeChanges {
     pub taints: Vec<String>,
     /// Labels in the argument `node-labels` of the kubelet.
     pub kubelet_labels: Vec<String>,
+    /// Whether the taints with which the kubelet registers its Node have changed.
+    pub changes_kubelet_taints: bool,
 }
 
 impl NodeChanges {
@@ -51,22 +61,31 @@ impl NodeChanges {
             labels: changed(&LABELS),
             taints: changed(&TAINTS),
             kubelet_labels: changed(&KUBELET_LABELS),
+            changes_kubelet_taints: [&KUBELET_TAINTS, &KUBELET_TAINTS_ARGUMENT]
+                .into_iter()
+                .any(|fields| !values(before, fields).eq(values(after, fields))),
         }
     }
+}
+
+/// The values of a field in the documents that set it.
+fn values<'a>(config: &'a Config, fields: &Fields) -> impl Iterator<Item = &'a Value> {
+    config.documents().iter().filter_map(|document| {
+        let (_, field) = fields.iter().find(|(kind, _)| *kind == document.kind())?;
+        document.value().pointer(field)
+    })
 }
 
 /// The entries of a map, or of an argument such as `a=b,c=d`.
 fn entries<'a>(config: &'a Config, fields: &Fields) -> BTreeMap<&'a str, &'a str> {
     let mut found: BTreeMap<&str, &str> = BTreeMap::new();
-    for document in config.documents() {
-        let field = fields.iter().find(|(kind, _)| *kind == document.kind());
-        match field.and_then(|(_, field)| document.value().pointer(field)) {
-            Some(Value::Object(map)) => {
+    for value in values(config, fields) {
+        match value {
+            Value::Object(map) => {
                 found.extend(map.iter().map(|(key, value)| (key.as_str(), text(value))));
             }
-            Some(Value::Array(items)) => found.extend(items.iter().flat_map(pairs)),
-            Some(value) => found.extend(pairs(value)),
-            None => {}
+            Value::Array(items) => found.extend(items.iter().flat_map(pairs)),
+            value => found.extend(pairs(value)),
         }
     }
     found

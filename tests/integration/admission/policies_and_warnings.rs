@@ -407,6 +407,12 @@ pub const WARNINGS: &[(&str, &str, &str, &str)] = &[
     ),
     (
         "TalosConfigPatch",
+        "kubelet_taints",
+        "the patch sets the kubelet's registerWithTaints or register-with-taints",
+        "the kubelet sets registerWithTaints only when it registers its Node, so Nodes that have joined keep their taints. For those, use spec.taints of the TalosMachine or kubectl taint node",
+    ),
+    (
+        "TalosConfigPatch",
         "empty_item",
         "a YAML list in the patch has an empty item",
         "…has an empty list item in line …, as after the substitution of a variable that is not set; give it a value, or remove the line",

@@ -72,6 +72,7 @@ impl AdmissionKind for TalosConfigPatch {
         trial::still_broken,
         trial::api_access,
         trial::worker_taint,
+        trial::kubelet_taints,
         render::empty_item,
         render::findings,
         installer::installer,

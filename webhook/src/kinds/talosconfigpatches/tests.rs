@@ -278,6 +278,33 @@ async fn a_taint_for_workers_causes_a_warning() {
     }
 }
 
+#[tokio::test]
+async fn a_taint_that_the_kubelet_registers_causes_a_warning_for_any_role() {
+    let controlplane = [("/spec/target", json!({"role": "controlplane"}))];
+    let taints = "{registerWithTaints: [{key: gpu, effect: NoSchedule}]}";
+    let argument = "extraArgs: {register-with-taints: 'gpu:NoSchedule'}";
+    let main = |settings: &str| format!("machine: {{kubelet: {{{settings}}}}}");
+    let document =
+        |settings: &str| format!("{{apiVersion: v1alpha1, kind: KubeletConfig, {settings}}}");
+    let warning = "Nodes that have joined keep their taints";
+    for (stub, text, want) in [
+        (
+            Stub::default as fn() -> Stub,
+            main(&format!("extraConfig: {taints}")),
+            warning,
+        ),
+        (Stub::default, main(argument), warning),
+        (Stub::default, main("extraConfig: {maxPods: 200}"), ""),
+        (newest, document(&format!("config: {taints}")), warning),
+        (newest, document(argument), warning),
+    ] {
+        create(stub(), &patch(&text)).await.check_warning(want);
+        create(stub(), &with(patch(&text), &controlplane))
+            .await
+            .check_warning(want);
+    }
+}
+
 /// The caller may get no Secret.
 fn without_secrets() -> Stub {
     Stub {

@@ -34,6 +34,7 @@ enum Defect {
 pub(super) struct Notes {
     grants_api_access: bool,
     worker_taint: Option<String>,
+    changes_kubelet_taints: bool,
 }
 
 /// The roles of machines, with their names in messages.
@@ -184,6 +185,9 @@ impl Notes {
         Self {
             grants_api_access: fields.any(|it| it.is_api_access()),
             worker_taint: worker.and_then(|(_, trial)| trial.node.taints.first().cloned()),
+            changes_kubelet_taints: trials
+                .iter()
+                .any(|(_, trial)| trial.node.changes_kubelet_taints),
         }
     }
 }
@@ -206,6 +210,15 @@ pub(super) fn worker_taint(snapshot: &Snapshot) -> Option<String> {
         "a worker gets the taint {} only if it joins with Talos v1.14 or later. On other workers, set it with kubectl taint node or spec.taints of the TalosMachine: until then, Talos cannot update their labels",
         bounded_bytes(&key, 50)
     ))
+}
+
+/// Warns that the kubelet's own taints reach only new Nodes. A healthy cluster may keep such a patch for them.
+pub(super) fn kubelet_taints(snapshot: &Snapshot) -> Option<Warning> {
+    let text = "the kubelet sets registerWithTaints only when it registers its Node, so Nodes that have joined keep their taints. For those, use spec.taints of the TalosMachine or kubectl taint node";
+    let notes = snapshot.findings.notes.get()?;
+    notes
+        .changes_kubelet_taints
+        .then(|| Warning::new(WarningKind::Lasting, text))
 }
 
 /// Returns the defects that a change introduces. A stored patch that violates a newer rule may be updated without
