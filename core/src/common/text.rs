@@ -73,11 +73,27 @@ pub fn not_listed(count: usize) -> Option<i32> {
     i32::try_from(count).ok().filter(|count| *count > 0)
 }
 
-/// Returns a message without the details after a colon, if they were `said` just before. Several conditions end with the same cause.
+/// Returns a message without the details after a colon or in a bracket, if they were `said` just
+/// before. Several conditions end with the same cause. The message is never cut inside a bracket.
 pub fn without_repetition<'a>(text: &'a str, said: &str) -> &'a str {
-    let mut colons = text.match_indices(": ");
-    let repeated = colons.find(|(at, colon)| said.contains(&text[at + colon.len()..]));
-    repeated.map_or(text, |(at, _)| &text[..at])
+    let mut open_brackets = 0_usize;
+    for (at, character) in text.char_indices() {
+        let rest = &text[at..];
+        let details = if rest.starts_with(" (") {
+            Some(rest)
+        } else {
+            rest.strip_prefix(": ")
+        };
+        if open_brackets == 0 && details.is_some_and(|details| said.contains(details)) {
+            return &text[..at];
+        }
+        match character {
+            '(' => open_brackets += 1,
+            ')' => open_brackets = open_brackets.saturating_sub(1),
+            _ => {}
+        }
+    }
+    text
 }
 
 /// Returns the hash by which a status identifies the text of a configuration. Talos returns the text as it was sent.
@@ -107,6 +123,24 @@ mod tests {
         ] {
             assert_eq!(host_of(url).as_deref(), want, "{url}");
         }
+    }
+
+    #[test]
+    fn a_repetition_is_never_cut_inside_a_bracket() {
+        let whole = "no: not ready (unmet in Talos: staticPods: down)";
+        for (said, want) in [
+            ("failed: not ready (unmet in Talos: staticPods: down)", "no"),
+            (
+                "Read its log (unmet in Talos: staticPods: down)",
+                "no: not ready",
+            ),
+            ("failed (staticPods: down)", whole),
+            ("something else", whole),
+        ] {
+            assert_eq!(without_repetition(whole, said), want, "{said}");
+        }
+        let after_bracket = without_repetition("cp-1 (a: b) has failed: why", "why");
+        assert_eq!(after_bracket, "cp-1 (a: b) has failed");
     }
 
     #[test]
