@@ -488,9 +488,12 @@ fn has_the_endpoint(case: &Case) -> Option<Verdict> {
 /// "For an orphan it adds a Warning that names the alternative which keeps the configuration".
 fn orphan_may_be_adopted(case: &Case) -> Option<Verdict> {
     let cluster = case.facts.inspection.managed_cluster.as_ref()?;
-    // If an approved machine is not known to be another one, the request is refused instead.
-    let approved = case.approved.iter().any(|machine| !machine.elsewhere);
-    if !case.facts.cluster_id_agrees || approved {
+    // A machine cannot be adopted with the name, the address or the etcd member of an approved
+    // machine, as a clone has them.
+    let collides = !case.approved.is_empty()
+        || case.facts.shared_node.is_some()
+        || case.facts.has_copied_member;
+    if !case.facts.cluster_id_agrees || collides {
         return None;
     }
     let address = &case.spec.address;

@@ -243,6 +243,27 @@ fn namesake(mut facts: Facts) -> Facts {
     facts
 }
 
+#[test]
+fn a_clone_is_not_offered_for_adoption() {
+    let original = ApprovedMachine {
+        elsewhere: true,
+        ..approved(SWAPPED, Sign::Place("has the host name of"))
+    };
+    let copied_member = Facts {
+        has_copied_member: true,
+        ..orphan()
+    };
+    for (facts, approved) in [
+        (orphan(), vec![original]),
+        (namesake(orphan()), vec![]),
+        (copied_member, vec![]),
+    ] {
+        let said = judge(&spec(), &facts, &approved);
+        assert_eq!(said.refusals, Vec::<String>::new());
+        assert!(!said.warnings.concat().contains("adopt"), "{said:?}");
+    }
+}
+
 /// [never-by-name-alone]
 #[test]
 fn the_clone_of_a_control_plane_leaves_the_member_of_its_original() {
