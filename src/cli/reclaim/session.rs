@@ -9,6 +9,7 @@ use crate::actions::api::error::ActionError;
 use crate::actions::api::permission;
 use crate::actions::api::stored_secret::StoredSecret;
 use crate::actions::machine::reclaim::{self, Consent, Next, Started, confirm_reclaim};
+use crate::actions::text::rows::visible;
 use crate::cli::answers::{Answers, TRIES};
 use crate::cli::follow::{Follower, Update, still_trying};
 use crate::cli::interrupt::{Interrupts, Stop};
@@ -16,6 +17,7 @@ use crate::cli::outcome::Outcome;
 use crate::cli::output::{self, OutputFormat};
 use crate::cli::screen::{Label, Line, Screen};
 use crate::cli::{errors, secret};
+use ichor_core::cluster::webhook_check::failed_call;
 use ichor_crds::{MachineReclaim, ReclaimPhase};
 use kube::Client;
 use tokio::time::Instant;
@@ -237,11 +239,7 @@ impl Session {
                 return Ok(Some(Outcome::Continues));
             }
             Err(error) if error.is_refusal() => return Err(error.into()),
-            Err(error) => {
-                let lines = finish::confirmation_unknown(&self.request, "The command ended");
-                self.screen.print_last(&lines);
-                return Err(error.into());
-            }
+            Err(error) => return Ok(Some(self.consent_unknown(error))),
         }
         self.follower.mark_seen(&self.request);
         let Some(stop) = self.interrupts.stop() else {
@@ -250,6 +248,25 @@ impl Session {
         let lines = finish::continues(&self.request, stop.word());
         self.screen.print_last(&lines);
         Ok(Some(Outcome::Continues))
+    }
+
+    /// Reports an error after which the consent may be stored. No message may then claim that the
+    /// machine is safe, as [`Self::failed`] and the usual text for a silent webhook do.
+    fn consent_unknown(&mut self, error: ActionError) -> Outcome {
+        self.screen.clear_spinner();
+        let webhook_failure = match &error {
+            ActionError::Kube(kube::Error::Api(status)) => failed_call(&status.message),
+            _ => None,
+        };
+        let why = if let Some(cause) = webhook_failure {
+            format!("Ichor's webhook has not responded ({})", visible(cause))
+        } else {
+            errors::print(&error.into());
+            "The command ended".to_owned()
+        };
+        let lines = finish::confirmation_unknown(&self.request, &why);
+        self.screen.print_last(&lines);
+        Outcome::Failed
     }
 
     /// Asks one question, and repeats it after a wrong answer. Meanwhile, it follows the request, because somebody else may answer.

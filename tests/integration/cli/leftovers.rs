@@ -91,6 +91,29 @@ async fn a_request_whose_creation_was_sent_twice_is_followed() -> Result<()> {
     check_output(&output, 1, &words)
 }
 
+#[tokio::test]
+async fn a_consent_that_may_be_stored_is_not_called_harmless() -> Result<()> {
+    let (cluster, _folder, address, file) = lab("lost-consent").await?;
+    let gate = answer_with(|seen| {
+        if seen.method == "PATCH" && seen.path.contains("/machinereclaims/") {
+            Verdict::Answer(500)
+        } else {
+            Verdict::Pass
+        }
+    });
+    let (person, _proxy) = user_behind_proxy("lost-consent", gate).await?;
+    let args = ["machine", "reclaim", &address, "--talosconfig", &file];
+    let output = run(&person, &args, cluster.node("orphan-1")?.uuid()).await?;
+    let words = [
+        "it is not known whether the API server received the consent",
+        "ichor machine reclaim --request reclaim-",
+    ];
+    check_output(&output, 1, &words)?;
+    let text = one_line(&output);
+    ensure!(!text.contains("nothing was wiped"), "{text}");
+    Ok(())
+}
+
 /// The Secret could not get an owner reference, so it is not deleted with the request.
 #[tokio::test]
 async fn a_secret_without_owner_is_reported_or_deleted() -> Result<()> {
