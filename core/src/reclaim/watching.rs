@@ -107,6 +107,12 @@ fn words(presence: &Presence) -> &'static str {
             "the machine at its address has a certificate of another CA: it is another machine, or this one was wiped and configured itself \
              (look at its kernel argument talos.config and at the user data of its platform)"
         }
+        Presence::Running {
+            stage: Stage::Resetting | Stage::Rebooting | Stage::ShuttingDown,
+            ..
+        } => {
+            "it has not stopped, for example because a disk is failing. Cut its power, and switch it on again"
+        }
         Presence::Running { .. } | Presence::Maintenance { .. } => "it still responds as before",
         Presence::Other => "another machine has its address",
     }

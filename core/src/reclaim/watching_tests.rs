@@ -295,6 +295,17 @@ fn a_machine_that_is_overdue_may_have_configured_itself() {
 }
 
 #[test]
+fn a_machine_that_never_stops_needs_its_power_cut() {
+    let resetting = configured("boot-1", Stage::Resetting);
+    let WatchResult::Waiting { overdue, .. } = look(&record(true), &resetting, 1800) else {
+        panic!("it may come back")
+    };
+    let seen = overdue.unwrap_or_default();
+    assert!(seen.contains("has not stopped"), "{seen}");
+    assert!(seen.contains("Cut its power"), "{seen}");
+}
+
+#[test]
 fn stopped_is_resetting_or_silence_or_another_machine_at_the_address() {
     for (observation, stopped) in [
         (configured("boot-1", Stage::Running), false),

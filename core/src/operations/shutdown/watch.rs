@@ -202,7 +202,7 @@ fn await_return(
     };
     let late = (!late.is_empty()).then(|| {
         format!(
-            "these machines still run after the request to shut down: {}. {remedy}",
+            "these machines still run after the request to shut down: {} (if one hangs while it stops, cut its power). {remedy}",
             listed(&late)
         )
     });

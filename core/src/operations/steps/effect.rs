@@ -7,7 +7,7 @@
 use super::error::StepError;
 use super::task::{Progress, Task};
 use crate::common::time::in_words;
-use crate::talos::calls::Stage;
+use crate::talos::calls::{Method, Stage};
 use crate::talos::effect::{Call, Effect};
 use crate::talos::presence::Presence;
 use ichor_crds::MachineOperationStatus;
@@ -47,9 +47,12 @@ impl WaitState {
         };
         if task.waited >= task.limits.overdue {
             let limit = in_words(task.limits.overdue);
-            return Err(format!(
-                "the machine did not come back within {limit}{remedy}"
-            ));
+            return Err(match self {
+                Self::Stopping => not_stopped_message(&task.entry, &limit),
+                Self::NotBegun | Self::Away | Self::Starting => {
+                    format!("the machine did not come back within {limit}{remedy}")
+                }
+            });
         }
         Ok(text)
     }
@@ -84,6 +87,20 @@ pub(in crate::operations) fn has_finished_reboot(
     let effect = Call::from(entry).judge(presence);
     let is_starting = matches!(effect, Effect::Rebooted { stage, .. } if stage != Stage::Running);
     is_on_new_boot(entry, presence) && !is_starting
+}
+
+/// Returns the failure message for a machine that has begun to stop, and still responds after
+/// `limit`.
+fn not_stopped_message(entry: &MachineOperationStatus, limit: &str) -> String {
+    let is_shutdown = entry.recorded_request.as_deref() == Some(Method::Shutdown.name());
+    let switch_on = if is_shutdown {
+        ""
+    } else {
+        " switch it on again,"
+    };
+    format!(
+        "the machine has not stopped within {limit}, for example because a disk is failing. Cut its power,{switch_on} and resume the operation"
+    )
 }
 
 /// Returns the failure message for a call that had no effect. Either the controller was killed

@@ -287,7 +287,7 @@ fn remedy_for_silence(task: &Task) -> String {
     if task.terms.upgrade.is_some() {
         format!(". {ADVICE_IF_MACHINE_STAYS_DOWN}. {ADVICE_IF_TALOS_HANGS}")
     } else if cycles_power(task) {
-        String::new()
+        ". If the machine stays down, switch it off and on".to_owned()
     } else {
         format!(". {ADVICE_IF_MACHINE_STAYS_DOWN}")
     }

@@ -61,6 +61,28 @@ fn a_failure_says_how_long_it_took() {
 
 #[test]
 #[rustfmt::skip]
+fn a_machine_that_never_stops_needs_its_power_cut() {
+    let restart = "Cut its power, switch it on again, and resume";
+    for (step, method, stage, remedy) in [
+        (Step::Reboot, "Reboot", Stage::Rebooting, restart),
+        (Step::PowerOff, "Shutdown", Stage::ShuttingDown, "Cut its power, and resume"),
+    ] {
+        let task = recorded(step, method, LIMITS.overdue);
+        let got = effect(&task, &running("boot-1", stage), Duration::ZERO);
+        assert!(got.starts_with("fails: the machine has not stopped"), "{got}");
+        assert!(got.contains(remedy), "{got}");
+    }
+    // Talos stops its API before it unmounts the disks, so the machine may be silent instead.
+    for power_cycle in [None, Some(true)] {
+        let mut task = recorded(Step::Reboot, "Reboot", LIMITS.overdue);
+        task.machine.spec.power_cycle = power_cycle;
+        let got = effect(&task, &Presence::Silence, SOON);
+        assert!(got.contains("switch it off and on"), "{got}");
+    }
+}
+
+#[test]
+#[rustfmt::skip]
 fn only_a_new_boot_shows_a_reboot() {
     for (presence, waited, want) in [
         (running("boot-1", Stage::Running), SOON, "watches"),
