@@ -68,6 +68,8 @@ pub enum ApiServer {
     Ready,
     /// The API server has not started, or fails its probes.
     NotReady,
+    /// The kubelet cannot pull the image of the API server, so there is no container and no log.
+    ImageNotPulled,
     /// The API server has yet to restart with its changed settings.
     Outdated,
     /// Talos has no current status of the API server, because it cannot query the kubelet. That
@@ -103,6 +105,9 @@ impl Health {
                 "the kubelet has yet to report the Pods of the control plane as ready, although the API server responds"
             }
             (_, ApiServer::NotReady) => "the API server on the machine is not ready",
+            (_, ApiServer::ImageNotPulled) => {
+                "the image of the API server cannot be pulled, so check its name and tag, and the registry mirrors"
+            }
             (_, ApiServer::Outdated) => {
                 "the API server on the machine has yet to restart with its new settings"
             }

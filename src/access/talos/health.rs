@@ -67,6 +67,7 @@ impl Machine {
                     ichor_talos::ApiServer::Ready => ApiServer::Ready,
                     ichor_talos::ApiServer::Unknown => ApiServer::Unknown,
                     ichor_talos::ApiServer::NotReady => ApiServer::NotReady,
+                    ichor_talos::ApiServer::ImageNotPulled => ApiServer::ImageNotPulled,
                     ichor_talos::ApiServer::Outdated => ApiServer::Outdated,
                 };
         }

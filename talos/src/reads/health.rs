@@ -25,6 +25,14 @@ const POD_STATUS_LIMIT: usize = 128 << 10;
 /// Seconds within which Talos reports a new static Pod, if it can reach the kubelet. It usually
 /// takes less than a minute.
 const REPORT_DELAY_MAX_SECONDS: i64 = 180;
+/// The reasons with which the kubelet reports a container that waits for its image
+/// (`pkg/kubelet/images/types.go` of Kubernetes).
+const PULL_FAILURES: [&str; 4] = [
+    "ErrImagePull",
+    "ImagePullBackOff",
+    "InvalidImageName",
+    "RegistryUnavailable",
+];
 /// Maximum number of unmet conditions that are kept. Talos has five.
 const UNMET_MAX: usize = 8;
 
@@ -47,6 +55,8 @@ pub struct Readiness {
 pub enum ApiServer {
     /// The kubelet has not started the API server, or the API server fails its probes.
     NotReady,
+    /// The kubelet cannot pull the image of the API server.
+    ImageNotPulled,
     /// The API server still runs with earlier settings, and the kubelet is about to replace it.
     Outdated,
     /// The API server is ready with the current settings.
@@ -74,6 +84,13 @@ struct Container {
 #[serde(default)]
 struct ContainerState {
     running: RunningState,
+    waiting: WaitingState,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct WaitingState {
+    reason: String,
 }
 
 #[derive(Default, Deserialize)]
@@ -172,11 +189,12 @@ fn api_server_state(
         return Some(unknown_if_late(ApiServer::NotReady));
     };
     let status: PodStatus = serde_saphyr::from_str(status).ok()?;
-    let Some(container) = status
-        .container_statuses
-        .first()
-        .filter(|container| container.ready)
-    else {
+    let container = status.container_statuses.first();
+    if container.is_some_and(|container| PULL_FAILURES.contains(&&*container.state.waiting.reason))
+    {
+        return Some(ApiServer::ImageNotPulled);
+    }
+    let Some(container) = container.filter(|container| container.ready) else {
         return Some(ApiServer::NotReady);
     };
     let started: Timestamp = container.state.running.started_at.parse().ok()?;
@@ -204,6 +222,8 @@ mod tests {
             "containerStatuses: [{ready: false, state: {waiting: {reason: CrashLoopBackOff}}}]";
         let (ready, not_ready) = (Some(ApiServer::Ready), Some(ApiServer::NotReady));
         let unknown = Some(ApiServer::Unknown);
+        let waits = |reason| Some(crashes.replace("CrashLoopBackOff", reason));
+        let not_pulled = Some(ApiServer::ImageNotPulled);
         for (version, status, soon, later) in [
             ("2", Some(runs(true, 31)), ready, ready),
             (
@@ -216,6 +236,8 @@ mod tests {
             ("2", Some(runs(false, 31)), not_ready, not_ready),
             ("2", Some(crashes.to_owned()), not_ready, not_ready),
             ("2", Some("phase: Pending".to_owned()), not_ready, not_ready),
+            ("2", waits("ErrImagePull"), not_pulled, not_pulled),
+            ("2", waits("ImagePullBackOff"), not_pulled, not_pulled),
             ("1", None, not_ready, unknown),
             ("2", Some("[".to_owned()), None, None),
         ] {

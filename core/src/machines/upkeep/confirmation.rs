@@ -139,7 +139,7 @@ fn has_new_api_server(facts: &Facts) -> bool {
             // Talos cannot get the state of the Pod from the kubelet. But it defined the new Pod
             // minutes ago, so if the Node is ready, the kubelet has stopped the old process by now.
             ApiServer::Unknown => health.has_answered() && health.node == Node::Ready,
-            ApiServer::NotReady | ApiServer::Outdated => false,
+            ApiServer::NotReady | ApiServer::ImageNotPulled | ApiServer::Outdated => false,
         };
         is_new && health.outage().is_none()
     })

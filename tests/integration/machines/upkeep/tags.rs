@@ -3,7 +3,7 @@
 use super::has;
 use super::mistakes::sent;
 use crate::machines::NewCluster;
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use ichor_crds::conditions::machine::CONVERGED;
 use ichor_ground::{ensure_eq, eventually};
 
@@ -35,5 +35,29 @@ async fn a_missing_tag_is_blamed_on_its_patch_and_its_revert_heals_the_machine()
     cluster.all_report(CONVERGED).await?;
     ensure!(has(&worker, RUNNING)?, "the tag has returned");
     ensure_eq!(sent(&control_plane), []);
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_missing_image_of_the_api_server_is_named_and_its_revert_heals_the_machine() -> Result<()>
+{
+    let cluster = NewCluster::joined_with("pull", &["pull-cp-1", "pull-cp-2"]).await?;
+    cluster.settled().await?;
+    let patch = "{apiVersion: v1alpha1, kind: KubeAPIServerConfig, image: 'registry.k8s.io/kube-apiserver:v1.37.99'}";
+    cluster.patch_role("controlplane", patch).await?;
+    let mut nodes = cluster.fleet.nodes().iter();
+    let first = eventually("the first machine to get the tag", async || {
+        Ok(nodes
+            .clone()
+            .position(|node| has(node, "v1.37.99").unwrap_or_default()))
+    })
+    .await?;
+    let first = nodes.nth(first).context("a machine")?;
+    let cause = "the image of the API server cannot be pulled";
+    cluster.wait_for_message(first, cause).await?;
+
+    cluster.delete_patch().await?;
+    cluster.all_report(CONVERGED).await?;
+    ensure!(first.runs_api_server());
     Ok(())
 }

@@ -56,6 +56,14 @@ impl ApiServer {
     }
 }
 
+impl State {
+    /// Returns whether the kubelet cannot pull the image of the API server. Only a patch release 99 is missing here.
+    pub fn lacks_api_server_image(&self) -> bool {
+        let mut pods = self.static_pods.iter();
+        pods.any(|(pod, image)| *pod == "kube-apiserver" && image.ends_with(".99"))
+    }
+}
+
 impl Node {
     /// Starts a machine whose API server has been ready for a long time.
     pub(crate) fn run_api_server(self: &Arc<Self>) {
@@ -164,6 +172,10 @@ impl Node {
 
     fn start_api_server(self: &Arc<Self>, ready_after: Duration) {
         self.use_images(|_| true);
+        // The kubelet reports a container that waits for its image.
+        if self.read(State::lacks_api_server_image) {
+            return self.change(|state| state.api_server.started = Some(state.timestamp()));
+        }
         // Without an API server, the kubelet cannot authorize the request with which Talos reads its Pods.
         if self.read(State::api_server_exits) {
             return self.change(|state| {

@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use super::Draft;
 use crate::lock;
-use crate::node::Node;
+use crate::node::{Node, State};
 
 const PROBES: &str = "spec:
     containers:
@@ -49,12 +49,20 @@ pub fn drafts(node: &Node) -> Vec<Draft> {
         return vec![definition];
     };
     started.nanos = 0;
+    let lacks_image = node.read(State::lacks_api_server_image);
     let statuses = pods.into_iter().map(|(pod, image)| {
         let ready = pod != "kube-apiserver" || !server.fails_probes();
-        let status = format!(
-            "containerStatuses:\n    - image: {image}\n      name: {pod}\n      ready: {ready}\n      state:\n        running:\n            \
-             startedAt: \"{started}\"\nphase: Running\n"
-        );
+        let status = if pod == "kube-apiserver" && lacks_image {
+            format!(
+                "containerStatuses:\n    - image: {image}\n      name: {pod}\n      ready: false\n      state:\n        waiting:\n            \
+                 reason: ImagePullBackOff\nphase: Pending\n"
+            )
+        } else {
+            format!(
+                "containerStatuses:\n    - image: {image}\n      name: {pod}\n      ready: {ready}\n      state:\n        running:\n            \
+                 startedAt: \"{started}\"\nphase: Running\n"
+            )
+        };
         Draft::new(
             "k8s",
             "StaticPodStatuses.kubernetes.talos.dev",
