@@ -23,7 +23,7 @@ pub(crate) fn describe_installer_error(machine: &TalosMachine, error: &str) -> S
 pub fn describe_failed_installation(why: &str, is_control_plane: bool) -> String {
     if !why.contains(INSTALLER_HAS_RUN) {
         return format!(
-            "installation: {why}. Talos tries again. If the image or the disk is wrong, correct it, restart the machine"
+            "installation: {why}. Talos tries again. If the image, a registry mirror or the disk is wrong, correct it, restart the machine"
         );
     }
     // Talos joins etcd by itself. So give this advice for every control plane, because it may have

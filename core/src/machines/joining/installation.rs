@@ -56,8 +56,9 @@ pub(crate) fn silent_machine_advice(facts: &Facts, settings: &Settings) -> Optio
     let stage = facts.machine.status.as_ref()?.stage.as_deref();
     (is_new(&facts.machine) && stage != Some("running")).then(|| {
         format!(
-            "the machine does not respond, and has not finished its first installation within {}. If its console shows a failed installer or \
-             a boot that hangs, {ERASE_FIRST}, and approve it again: {}. If it runs at another address, correct spec.endpoint",
+            "the machine does not respond, and has not finished its first installation within {}. If its console shows that an image cannot be \
+             pulled, correct the image or the registry mirrors in your patches, and restart the machine. Only if the console shows a failed \
+             installer or a boot that hangs, {ERASE_FIRST}. In both cases, approve it again: {}. If it runs at another address, correct spec.endpoint",
             in_words(settings.overdue),
             approve_again(&facts.machine)
         )

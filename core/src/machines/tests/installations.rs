@@ -31,6 +31,7 @@ fn a_new_control_plane_runs_only_when_its_api_server_is_seen_to_work() {
     for (node_name, api_server, answer, node, runs_after, words) in [
         (new, ApiServer::Unknown, silent(), Node::Unreported, false, "talosctl logs -k"),
         (new, ApiServer::NotReady, silent(), Node::Unreported, false, "talosctl logs -k"),
+        (new, ApiServer::ImageNotPulled, silent(), Node::Unreported, false, "cannot be pulled"),
         (new, ApiServer::Unknown, Answer::NotReady(Vec::new()), Node::Ready, false, "is not ready"),
         (new, ApiServer::Unknown, Answer::Ready, Node::Unreported, true, "the kubelet has not reported"),
         (new, ApiServer::Ready, silent(), Node::Unreported, true, "the kubelet has not reported"),
@@ -46,6 +47,7 @@ fn a_new_control_plane_runs_only_when_its_api_server_is_seen_to_work() {
         let case = format!("{node_name:?} {health:?}");
         let status = reported(&facts).status;
         assert!(ready(&status).2.contains(words), "{case}: {:?}", ready(&status));
+        assert_eq!(ready(&status).2.contains("talosctl logs"), words.contains("talosctl logs"), "{case}");
         facts.machine.status = Some(status);
         assert_eq!(is_running(&facts.machine), runs_after, "{case}");
     }
@@ -118,6 +120,13 @@ fn only_a_machine_that_never_ran_is_told_to_erase_its_disk() {
         assert_eq!(why, reason::CURRENT_CONFIG_UNAVAILABLE);
         assert_eq!(
             message.contains("erase its disk"),
+            erases,
+            "{stage}: {message}"
+        );
+        // A dead mirror looks the same from outside, and needs no erased disk.
+        let (before_erasing, _) = message.split_once("erase its disk").unwrap_or_default();
+        assert_eq!(
+            before_erasing.contains("cannot be pulled, correct the image or the registry mirrors"),
             erases,
             "{stage}: {message}"
         );
