@@ -13,6 +13,7 @@ use k8s_openapi::jiff::Timestamp;
 use serde_json::Value;
 use std::cmp::Reverse;
 use std::fmt;
+use std::net::IpAddr;
 
 /// Name of the ConfigMap in `kube-system` in which Talos lists what it has created, from v1.13 on.
 pub const INVENTORY: &str = "talos-bootstrap-manifests-inventory";
@@ -20,6 +21,8 @@ pub const INVENTORY: &str = "talos-bootstrap-manifests-inventory";
 pub const OWNER: &str = "config.k8s.io/owning-inventory";
 /// The field manager of Talos.
 pub const MANAGER: &str = "talos";
+/// The words with which the validation of Kubernetes rejects the change of an immutable field.
+const IMMUTABLE_WORDS: [&str; 4] = ["immutable", "may not change", "cannot change", "updates to"];
 /// Maximum number of objects in the status of a cluster.
 const OBJECTS_MAX: usize = 256;
 /// Maximum length of the text that names an object.
@@ -261,18 +264,110 @@ fn list_by_state(objects: &[ManifestObject], headings: &[(ManifestState, &str)])
     (!text.is_empty()).then_some(text)
 }
 
+/// A change of an object that the API server has rejected.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Rejection {
+    /// The object.
+    pub id: Id,
+    /// The HTTP status code.
+    pub code: u16,
+    /// Set if only a new object can have the change.
+    pub replacement: Option<Replacement>,
+}
+
+/// The effect of deleting an object and creating it from its manifest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Replacement {
+    /// The object has no address, or keeps it.
+    Plain,
+    /// A Service loses the address `old`. Without a `new` one in its manifest, Kubernetes chooses.
+    OtherAddress {
+        /// The address of the existing Service.
+        old: IpAddr,
+        /// The address in the manifest.
+        new: Option<IpAddr>,
+    },
+}
+
+impl Replacement {
+    /// Returns the replacement of the `live` object, if the API server's `response` to its
+    /// `manifest` blames an immutable field. An object that may hold data is never to be replaced.
+    pub fn after(response: &Value, live: &Value, manifest: &Value) -> Option<Self> {
+        let id = Id::of(live);
+        let message = response["message"].as_str()?;
+        let is_immutable = response["reason"] == "Invalid"
+            && IMMUTABLE_WORDS.iter().any(|words| message.contains(words));
+        if !is_immutable || may_hold_data(&id.to_string()) {
+            return None;
+        }
+        let address = |service: &Value| service["spec"]["clusterIP"].as_str()?.parse().ok();
+        let new = address(manifest);
+        Some(match address(live) {
+            Some(old) if id.kind == "Service" && new != Some(old) => {
+                Self::OtherAddress { old, new }
+            }
+            Some(_) | None => Self::Plain,
+        })
+    }
+
+    /// Says how to replace an object, and what follows from that.
+    fn advice(self, id: &Id) -> String {
+        let effect = match self {
+            Self::Plain => String::new(),
+            Self::OtherAddress { old, new } => {
+                let new = new.map_or_else(|| "another one".to_owned(), |new| new.to_string());
+                let setting = if id.name == "kube-dns" {
+                    ", such as clusterDNS of the kubelet"
+                } else {
+                    ""
+                };
+                format!(
+                    " Its address then changes from {old} to {new}, so correct the settings that name {old}{setting}, and restart the Pods that use it."
+                )
+            }
+        };
+        let resource = format!("{}.{}", id.kind.to_lowercase(), id.group);
+        let namespace = if id.namespace.is_empty() {
+            String::new()
+        } else {
+            format!(" -n {}", id.namespace)
+        };
+        format!(
+            "{id} can get its new settings only if you delete it. The resume creates it again.{effect} To delete it in that cluster: kubectl delete {} {}{namespace}",
+            resource.trim_end_matches('.'),
+            id.name
+        )
+    }
+}
+
+/// Describes the rejected changes with their remedies.
+fn describe_rejections(rejected: &[Rejection]) -> String {
+    let names: Vec<_> = rejected
+        .iter()
+        .map(|rejection| format!("{} (HTTP status {})", rejection.id, rejection.code))
+        .collect();
+    let mut sentences = vec![format!("the API server has rejected {}", listed(&names))];
+    let deletions: Vec<_> = rejected
+        .iter()
+        .filter_map(|rejection| Some(rejection.replacement?.advice(&rejection.id)))
+        .collect();
+    if deletions.len() < rejected.len() {
+        sentences.push("Correct the manifest".to_owned());
+    }
+    // A status has room for one command. The resume names the next object.
+    sentences.extend(deletions.into_iter().next());
+    sentences.join(". ")
+}
+
 /// Summarizes what applying the manifests has done, or returns `None` if there is nothing to
 /// report. Fails with a message if the API server has `rejected` any object.
 pub fn summarize_apply(
     objects: &[ManifestObject],
-    rejected: &[String],
+    rejected: &[Rejection],
     skipped: &[String],
 ) -> Result<Option<String>, String> {
     if !rejected.is_empty() {
-        return Err(format!(
-            "the API server has rejected {}. Correct the manifest, or delete an object whose fields cannot change, such as a Job",
-            listed(rejected)
-        ));
+        return Err(describe_rejections(rejected));
     }
     let headings = [
         (ManifestState::Outdated, "updated"),
@@ -472,6 +567,35 @@ mod tests {
             let warnings = restart_warnings(&[ManifestObject { state, name }]);
             assert_eq!(warnings.len(), usize::from(want.is_some()));
             assert!(want.is_none_or(|words| warnings[0].contains(words)));
+        }
+    }
+
+    #[test]
+    #[rustfmt::skip]
+    fn only_an_immutable_field_of_an_object_without_data_is_a_reason_to_delete_it() {
+        let object = |version: &str, kind: &str, address: Option<&str>| {
+            json!({"apiVersion": version, "kind": kind, "metadata": {"name": "kube-dns", "namespace": "kube-system"}, "spec": {"clusterIP": address}})
+        };
+        let service = |address| object("v1", "Service", address);
+        let (job, claim) = (object("batch/v1", "Job", None), object("v1", "PersistentVolumeClaim", None));
+        let old = service(Some("10.96.0.53"));
+        let immutable = ("Invalid", "field is immutable");
+        let correct = "(HTTP status 422). Correct the manifest";
+        for (live, manifest, (reason, message), want) in [
+            (&old, &service(Some("10.96.0.10")), ("Invalid", "may not change once set"), "from 10.96.0.53 to 10.96.0.10, so correct the settings that name 10.96.0.53, such as clusterDNS"),
+            (&old, &service(None), immutable, "from 10.96.0.53 to another one"),
+            (&old, &old, immutable, "creates it again. To delete it in that cluster: kubectl delete service kube-dns -n kube-system"),
+            (&job, &job, immutable, "kubectl delete job.batch kube-dns -n kube-system"),
+            (&job, &job, ("Invalid", "spec.template: Required value"), correct),
+            (&job, &job, ("Forbidden", "a policy keeps Jobs immutable"), correct),
+            (&claim, &claim, immutable, correct),
+        ] {
+            let response = json!({"reason": reason, "message": message});
+            let replacement = Replacement::after(&response, live, manifest);
+            let rejected = [Rejection { id: Id::of(live), code: 422, replacement }];
+            let text = summarize_apply(&[], &rejected, &[]).expect_err("a failure");
+            assert!(text.contains(want), "{want}: {text}");
+            assert_eq!(text.contains("delete"), want != correct, "{text}");
         }
     }
 

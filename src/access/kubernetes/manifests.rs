@@ -3,12 +3,18 @@
 //!
 //! A response of the API server may quote a Secret, so a rejected object is reported only with the
 //! status code [never-show-secrets].
+//!
+//! Ichor advises to delete an object whose immutable field has to change. Talos does not create an
+//! object that its inventory lists (`controllers/k8s/manifest_apply.go`), so Ichor must. Until
+//! then, the ConfigMap [`REPLACEMENTS`] lists the object. It outlasts the operation, so that the
+//! object also comes back if the user cancels the operation and starts another.
 
 use super::checks::group_path;
 use super::{AccessRefused, Nodes};
 use http::StatusCode;
 use ichor_core::cluster::manifests::{
-    INVENTORY, Id, MANAGER, OWNER, differs, is_taken_over, managed_fields_for_apply,
+    INVENTORY, Id, MANAGER, OWNER, Rejection, Replacement, differs, is_taken_over,
+    managed_fields_for_apply,
 };
 use ichor_crds::ManifestObject;
 use ichor_crds::ManifestState::{self, Missing, Obsolete, Outdated, TakenOver};
@@ -16,8 +22,11 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::APIGroup;
 use kube::api::{DeleteParams, Patch, PatchParams, Preconditions};
 use kube::core::Request;
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 
 const CONFIG_MAPS: &str = "/api/v1/namespaces/kube-system/configmaps";
+/// Name of the ConfigMap that lists the objects that the user was advised to delete.
+const REPLACEMENTS: &str = "ichor-manifests-to-replace";
 
 /// What to do with the objects that differ from their manifests. `operation` is the ID with which
 /// changed workloads are labelled, so that the operation can wait for their rollouts.
@@ -25,8 +34,8 @@ const CONFIG_MAPS: &str = "/api/v1/namespaces/kube-system/configmaps";
 pub enum Mode<'a> {
     /// Only report the differences.
     Compare,
-    /// Update the outdated objects. Do not create missing objects: Talos creates each object by
-    /// itself, so a missing one was deleted on purpose.
+    /// Update the outdated objects. Create a missing object only if Ichor has advised to delete
+    /// it. Talos creates each object by itself, so any other was deleted on purpose.
     Update { operation: &'a str },
     /// Update the outdated objects, create the missing ones, and delete the obsolete ones that
     /// `prune` names.
@@ -41,8 +50,8 @@ pub enum Mode<'a> {
 pub struct Outcome {
     /// The objects that differed from their manifests.
     pub objects: Vec<ManifestObject>,
-    /// The objects whose change the API server rejected, each with the status code.
-    pub rejected: Vec<String>,
+    /// The changes that the API server has rejected.
+    pub rejected: Vec<Rejection>,
     /// The objects that are too large to be read.
     pub skipped: Vec<String>,
 }
@@ -54,12 +63,23 @@ impl Outcome {
     }
 
     /// Adds an object to `rejected`, unless `status` is a success.
-    fn note_response(&mut self, id: &Id, status: StatusCode) {
+    fn note_response(&mut self, id: &Id, status: StatusCode, replacement: Option<Replacement>) {
         if !status.is_success() {
-            self.rejected
-                .push(format!("{id} (HTTP status {})", status.as_u16()));
+            self.rejected.push(Rejection {
+                id: id.clone(),
+                code: status.as_u16(),
+                replacement,
+            });
         }
     }
+}
+
+/// What a cluster has recorded about its bootstrap manifests.
+struct Records {
+    /// Whether Talos keeps an inventory.
+    has_inventory: bool,
+    /// The objects in [`REPLACEMENTS`].
+    replacements: BTreeSet<String>,
 }
 
 impl Nodes {
@@ -71,6 +91,10 @@ impl Nodes {
         mode: Mode<'_>,
     ) -> Result<Outcome, AccessRefused> {
         let inventory: Option<Value> = self.at(&format!("{CONFIG_MAPS}/{INVENTORY}")).await?;
+        let records = Records {
+            has_inventory: inventory.is_some(),
+            replacements: self.read_replacements().await?,
+        };
         let ids: Vec<_> = manifests.iter().map(Id::of).collect();
         // Apply these kinds first, because other objects depend on them.
         let early_kinds = [
@@ -89,13 +113,17 @@ impl Nodes {
         for manifest in manifests {
             let id = Id::of(&manifest);
             match self
-                .sync_manifest(manifest, inventory.is_some(), mode, &mut outcome)
+                .sync_manifest(manifest, &records, mode, &mut outcome)
                 .await
             {
                 Err(AccessRefused::TooLarge(_)) if matches!(mode, Mode::Compare) => {}
                 Err(AccessRefused::TooLarge(_)) => outcome.skipped.push(id.to_string()),
                 done => done?,
             }
+        }
+        if !matches!(mode, Mode::Compare) {
+            self.store_replacements(&records.replacements, &outcome.rejected)
+                .await?;
         }
         // Talos keeps an inventory, a ConfigMap that lists the objects that it has applied. An
         // object is obsolete if the inventory lists it and no manifest describes it.
@@ -113,11 +141,50 @@ impl Nodes {
         Ok(outcome)
     }
 
+    /// Reads the objects that the user was advised to delete.
+    async fn read_replacements(&self) -> Result<BTreeSet<String>, AccessRefused> {
+        let stored: Option<Value> = self.at(&format!("{CONFIG_MAPS}/{REPLACEMENTS}")).await?;
+        let stored = stored.unwrap_or_default();
+        let lines = stored["data"]["objects"].as_str().unwrap_or_default();
+        Ok(lines.lines().map(str::to_owned).collect())
+    }
+
+    /// Stores the objects that the user is about to be advised to delete. An object from `before`
+    /// stays until the API server accepts its manifest.
+    async fn store_replacements(
+        &self,
+        before: &BTreeSet<String>,
+        rejected: &[Rejection],
+    ) -> Result<(), AccessRefused> {
+        let objects: BTreeSet<String> = rejected
+            .iter()
+            .filter(|rejection| {
+                rejection.replacement.is_some() || before.contains(&rejection.id.to_string())
+            })
+            .map(|rejection| rejection.id.to_string())
+            .collect();
+        if objects == *before {
+            return Ok(());
+        }
+        let config_maps = Request::new(CONFIG_MAPS);
+        let request = if objects.is_empty() {
+            config_maps.delete(REPLACEMENTS, &DeleteParams::default())
+        } else {
+            let config_map = json!({
+                "apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": REPLACEMENTS},
+                "data": {"objects": Vec::from_iter(objects).join("\n")},
+            });
+            let params = PatchParams::apply("ichor").force();
+            config_maps.patch(REPLACEMENTS, &params, &Patch::Apply(config_map))
+        };
+        self.change(request).await
+    }
+
     /// Compares one manifest with its object, and applies the manifest if `mode` asks for that.
     async fn sync_manifest(
         &self,
         mut manifest: Value,
-        has_inventory: bool,
+        records: &Records,
         mode: Mode<'_>,
         outcome: &mut Outcome,
     ) -> Result<(), AccessRefused> {
@@ -134,7 +201,7 @@ impl Nodes {
             return Ok(());
         };
         metadata.remove("namespace");
-        if has_inventory {
+        if records.has_inventory {
             let mut annotations = metadata
                 .get("annotations")
                 .and_then(Value::as_object)
@@ -184,23 +251,32 @@ impl Nodes {
             },
             None => Missing,
         };
+        let awaits_replacement = records.replacements.contains(&id.to_string());
         if let Mode::Update { operation } | Mode::Apply { operation, .. } = mode
             && let Some(path) = &path
             && let Some(live) = &live
         {
             let status = Box::pin(self.mark_if_available(path, live, operation)).await?;
             if !status.is_success() {
-                outcome.note_response(&id, status);
+                outcome.note_response(&id, status, None);
                 return Ok(());
             }
         }
         match (mode, state) {
-            (Mode::Update { .. }, Missing) => return Ok(()),
+            (Mode::Update { .. }, Missing) if !awaits_replacement => return Ok(()),
+            // The cluster's status ignores missing objects, but the update of this one is half done.
+            (Mode::Compare, Missing) if awaits_replacement => {
+                outcome.add(Outdated, &id);
+                return Ok(());
+            }
             (Mode::Compare, _) => {}
-            _ if path.is_none() => outcome.note_response(&id, StatusCode::NOT_FOUND),
+            _ if path.is_none() => outcome.note_response(&id, StatusCode::NOT_FOUND, None),
             _ => {
-                let (status, _) = self.write(apply(PatchParams::apply(MANAGER))).await?;
-                outcome.note_response(&id, status);
+                let (status, body) = self.write(apply(PatchParams::apply(MANAGER))).await?;
+                let response = serde_json::from_slice(&body).unwrap_or_default();
+                let replacement =
+                    live.and_then(|live| Replacement::after(&response, &live, &manifest));
+                outcome.note_response(&id, status, replacement);
             }
         }
         outcome.add(state, &id);
@@ -247,7 +323,7 @@ impl Nodes {
                 let (status, _) = self
                     .write(Request::new(path).delete(&id.name, &params))
                     .await?;
-                outcome.note_response(&id, status);
+                outcome.note_response(&id, status, None);
                 outcome.add(Obsolete, &id);
                 if status.is_success() {
                     // Remove the object from the inventory. Otherwise Talos would not create it

@@ -531,7 +531,64 @@ async fn a_workload_that_stays_unready_fails_the_manifests_and_the_advice_repair
         proxy("..image").await?,
         "registry.k8s.io/kube-proxy:v1.32.3"
     );
+    Box::pin(a_service_that_is_deleted_as_advised_is_created_again(&home)).await?;
     home.world.stop().await
+}
+
+async fn a_service_that_is_deleted_as_advised_is_created_again(home: &Home) -> Result<()> {
+    let kubectl = home.world.plane.kubectl();
+    let first_address = home
+        .kubectl("get service kubernetes -n default -o jsonpath={.spec.clusterIP}")
+        .await?;
+    let (network, _) = first_address.rsplit_once('.').context("an address")?;
+    let (old, new) = (format!("{network}.53"), format!("{network}.10"));
+    let service = |address: &str| {
+        json!({
+            "apiVersion": "v1", "kind": "Service", "metadata": {"name": "kube-dns", "namespace": "kube-system"},
+            "spec": {"clusterIP": address, "ports": [{"port": 53}]},
+        })
+    };
+    kubectl.create(&service(&old)).await?;
+    let manifests = json!([{"name": "dns", "contents": service(&new).to_string()}]);
+    let text = json!({"cluster": {"inlineManifests": manifests}}).to_string();
+    let patch = json!({
+        "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosConfigPatch", "metadata": {"name": "dns", "namespace": NAMESPACE},
+        "spec": {"clusterRef": {"name": "home"}, "target": {"role": "controlplane"}, "patch": text},
+    });
+    kubectl.apply(&patch.to_string()).await?;
+    home.reports(MANIFESTS_DIFFER, Some("Service kube-system/kube-dns"))
+        .await?;
+    // An object that was deleted on purpose stays deleted.
+    home.kubectl("delete daemonset kube-proxy -n kube-system")
+        .await?;
+
+    let failed = home.ichor("upgrade kubernetes 1.32.4 --watch").await?;
+    let delete = "delete service kube-dns -n kube-system";
+    let change = format!("address then changes from {old} to {new}");
+    check_order(
+        &failed,
+        &[&change, &format!("kubectl {delete}"), "operation resume"],
+    )?;
+    home.kubectl(delete).await?;
+    let operations = home.operations().await?;
+    let upgrade = operations.iter().find(|it| failure(it).is_some());
+    let name = upgrade.context("the failed upgrade")?.name_any();
+    let resumed = home
+        .ichor(&format!("operation resume {name} --watch"))
+        .await?;
+    check_output(&resumed, 0, &["created Service kube-system/kube-dns"])?;
+    let address = home
+        .kubectl("get service kube-dns -n kube-system -o jsonpath={.spec.clusterIP}")
+        .await?;
+    ensure_eq!(address, new);
+    let left = home
+        .kubectl("get daemonset,configmap -n kube-system -o name")
+        .await?;
+    ensure!(
+        !left.contains("kube-proxy") && !left.contains("to-replace"),
+        "{left}"
+    );
+    home.reports(MANIFESTS_DIFFER, None).await
 }
 
 /// Ichor only watches this cluster.

@@ -20,8 +20,8 @@ pub(super) const ID: &str = "applying the manifests";
 /// Applies the bootstrap manifests of a control plane.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ApplyManifests {
-    /// The obsolete objects to delete. With `None`, as in a Kubernetes upgrade, the step creates
-    /// and deletes nothing, and only updates the objects that exist.
+    /// The obsolete objects to delete. With `None`, as in a Kubernetes upgrade, the step deletes
+    /// nothing, and creates only the objects that Ichor has advised to delete.
     pub prune: Option<Vec<String>>,
 }
 
