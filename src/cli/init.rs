@@ -235,7 +235,13 @@ pub async fn confirm_machine(
     let installation = &candidate.installation;
     dialogue.screen.print(&[Line::Plain(String::new())])?;
     let hardware = hardware_rows(&candidate.machine);
-    dialogue.show(&[hardware, approval.rows_with(installation)].concat())?;
+    dialogue.show(
+        &[
+            hardware,
+            approval.rows_with(&candidate.machine, installation),
+        ]
+        .concat(),
+    )?;
     let given_fingerprint = value_for(fingerprints, candidate.address);
     let given_disk = value_for(disks, candidate.address).map(String::as_str);
     let description = installation.describe(&approval.disk);

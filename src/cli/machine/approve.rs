@@ -8,7 +8,7 @@ use crate::actions::machine::approval::{
 };
 use crate::actions::machine::approval::{confirms_fingerprint, fingerprint, hardware_rows};
 use crate::actions::text::rows::{Row, row, visible};
-use crate::actions::text::{WIDTH, ichor_command, lay_out, machine_words};
+use crate::actions::text::{WIDTH, ichor_command, lay_out, machine_words, shell_quoted};
 use crate::cli::answers::Answers;
 use crate::cli::connect::KubeArgs;
 use crate::cli::errors;
@@ -17,7 +17,7 @@ use crate::cli::output::resource_name;
 use crate::cli::screen::{Label, Line, Screen};
 use crate::runtime::{duration, names};
 use anyhow::Context as _;
-use ichor_crds::{MachineRole, NodeAddress, TalosMachine, node_name};
+use ichor_crds::{Acceptance, MachineRole, NodeAddress, TalosMachine, node_name};
 use kube::{Client, ResourceExt as _};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -69,7 +69,7 @@ const OTHER_FINGERPRINT: &str = "Talos issues a new certificate at each boot, an
   # Follow the machine until it is a member of its cluster
   ichor machine approve NAME --role worker --wait
 
-Exit codes: 0 approved, 1 refused or failed, 2 wrong usage, 3 the fingerprint or the disk was not confirmed.
+Exit codes: 0 approved, 1 refused or failed, 2 wrong usage, 3 the fingerprint, the disk or a loss was not confirmed.
 With --wait: 0 the machine has joined, 3 you have to act, 4 --timeout passed, but Ichor continues.")]
 pub struct ApproveArgs {
     /// Names of the machines, which are their UUIDs. Their host names work as well.
@@ -102,6 +102,9 @@ pub struct ApproveArgs {
     /// The whole fingerprint from the console, for scripts. Do not copy it from the TalosMachine, because an impostor's fingerprint would then pass, too.
     #[arg(long, value_name = "FINGERPRINT", value_parser = fingerprint)]
     fingerprint: Vec<String>,
+    /// For scripts: install an image that lacks this extension, although the machine has booted with it. May be repeated.
+    #[arg(long, value_name = "removeFromImage=EXTENSION", value_parser = removed_extension)]
+    accept: Vec<String>,
     /// Follow the machine until it is a member of its cluster.
     #[arg(long)]
     wait: bool,
@@ -131,6 +134,17 @@ pub fn role(text: &str) -> Result<MachineRole, String> {
         "controlplane" => Ok(MachineRole::ControlPlane),
         "worker" => Ok(MachineRole::Worker),
         _ => Err("must be controlplane or worker".to_owned()),
+    }
+}
+
+/// Parses the value of `--accept`, and returns the name of its extension.
+fn removed_extension(text: &str) -> Result<String, String> {
+    match text.split_once('=') {
+        Some((Acceptance::REMOVE_FROM_IMAGE, name)) if !name.is_empty() => Ok(name.to_owned()),
+        _ => Err(format!(
+            "must be {}=EXTENSION",
+            Acceptance::REMOVE_FROM_IMAGE
+        )),
     }
 }
 
@@ -183,8 +197,20 @@ pub async fn approve(args: &ApproveArgs) -> anyhow::Result<Outcome> {
             let text = format!("{} cannot be approved, so no machine was", args.names[at]);
             dialogue.screen.print(&[Line::step(Label::Refused, text)])?;
         }
-        let (approval, disks) = planned?;
+        let (approval, installation) = planned?;
         let (fingerprint, disk) = (args.fingerprint.get(at), request.disk.as_deref());
+        let has_all_answers = fingerprint.is_some() && disk == Some(approval.disk_name().1);
+        let is_script = has_all_answers || !dialogue.answers.on_terminal();
+        if is_script && let Some(flags) = args.missing_acceptances(&installation) {
+            let text = "nothing was changed, because a script must name the extensions that a machine loses. Keep them as shown above, or to go on without them, add:";
+            let lines = [
+                Line::step(Label::Waiting, text),
+                Line::Plain(format!("  {flags}")),
+            ];
+            dialogue.screen.print_last(&lines);
+            return Ok(Outcome::Waiting);
+        }
+        let disks = installation.describe(&approval.disk);
         if let Some(outcome) = dialogue
             .confirm(fingerprint, disk, &approval, &disks)
             .await?
@@ -267,6 +293,18 @@ impl ApproveArgs {
         Ok(())
     }
 
+    /// Returns the flags for the lost extensions that `--accept` does not name, if there are any
+    /// [scripts-name-findings].
+    fn missing_acceptances(&self, installation: &Installation) -> Option<String> {
+        let setting = Acceptance::REMOVE_FROM_IMAGE;
+        let names = installation.lost_extensions()?.names.iter();
+        let flags: Vec<_> = names
+            .filter(|name| !self.accept.contains(name))
+            .map(|name| format!("--accept {setting}={}", shell_quoted(name)))
+            .collect();
+        (!flags.is_empty()).then(|| flags.join(" "))
+    }
+
     /// Returns the request for the machine at this position.
     fn request(&self, at: usize) -> ApprovalRequest {
         ApprovalRequest {
@@ -294,20 +332,19 @@ impl Dialogue {
         self.screen.print(&lines.collect::<Vec<_>>())
     }
 
-    /// Shows a machine and its settings. Returns its approval, and the effect on its disks.
+    /// Shows a machine and its settings. Returns its approval, and how Talos is installed on it.
     async fn plan(
         &mut self,
         client: &Client,
         machine: &TalosMachine,
         request: &ApprovalRequest,
-    ) -> anyhow::Result<(Approval, String)> {
+    ) -> anyhow::Result<(Approval, Installation)> {
         self.show(&hardware_rows(machine))?;
         let approval = request.plan(machine)?;
         let installation = Box::pin(Installation::read(client, machine, &approval)).await;
         let installation = installation.context("the disks that Talos will use are not known")?;
-        self.show(&approval.rows_with(&installation))?;
-        let disks = installation.describe(&approval.disk);
-        Ok((approval, disks))
+        self.show(&approval.rows_with(machine, &installation))?;
+        Ok((approval, installation))
     }
 
     /// A flag with the complete answer replaces its prompt. `disks` describes the effect on the disks.
@@ -410,6 +447,8 @@ mod tests {
                 "x --fingerprint 5MyYvGEYNLhaDCqS",
                 Some(ErrorKind::ValueValidation),
             ),
+            ("x --accept removeFromImage=zfs", None),
+            ("x --accept overlay=none", Some(ErrorKind::ValueValidation)),
             ("x --role worker --wait --timeout 5m", None),
             // Nothing replaces the comparison with the console.
             ("x --yes", Some(ErrorKind::UnknownArgument)),

@@ -102,7 +102,13 @@ impl api::MachineService for Ui {
             .map_err(failed)?;
         let disks = installation.describe(&approval.disk);
         let mut dialog = Dialog::new(&(&approval.spec, &disks));
-        dialog.show(&[hardware_rows(&machine), approval.rows_with(&installation)].concat());
+        dialog.show(
+            &[
+                hardware_rows(&machine),
+                approval.rows_with(&machine, &installation),
+            ]
+            .concat(),
+        );
         dialog.say(disks);
         let mut approved = TalosMachine {
             spec: approval.spec.clone(),

@@ -1,14 +1,18 @@
 //! Tests new machines whose hardware or image needs more than the defaults.
 
+use crate::cli::terminal::{check_output, plugins, run};
 use crate::machines::{NewCluster, ground, machine, set_status};
 use anyhow::{Context as _, Result, ensure};
 use ichor_crds::conditions::machine::{MAINTENANCE_CERTIFICATE_CHANGED, RENDER_FAILED};
 use ichor_crds::{OperationPhase, TalosOperation};
 use ichor_ground::controller::NAMESPACE;
 use ichor_ground::{ensure_eq, eventually, promptly};
-use ichor_simulator::{DiskSpec, ImageFactory, ImageSpec, NodeHandle, NodeSpec, Stage, Subnet};
+use ichor_simulator::{
+    ClusterSpec, DiskSpec, ImageFactory, ImageSpec, NodeHandle, NodeSpec, Stage, Subnet,
+};
 use kube::Api;
 use serde_json::{Value, json};
+use tokio::process::Command;
 
 /// Approves a machine with these fields in its spec.
 async fn approve(cluster: &NewCluster, node: &NodeHandle, fields: &Value) -> Result<()> {
@@ -147,7 +151,16 @@ async fn a_first_control_plane_needs_its_own_installer_and_is_reset_in_its_first
 #[tokio::test]
 async fn a_schematic_is_checked_and_registered_before_the_first_installation() -> Result<()> {
     let factory = ImageFactory::start().await?;
-    let cluster = NewCluster::start("extended", &["extended-cp"]).await?;
+    // Workers get the version of the control plane, so the factory must have that version.
+    let cluster = NewCluster::start_with(
+        "extended",
+        &["extended-cp"],
+        ClusterSpec::default(),
+        |node| {
+            "v1.14.0-rc.1".clone_into(&mut node.talos_version);
+        },
+    )
+    .await?;
     let with = |name: &str| {
         let schematic =
             format!("customization: {{systemExtensions: {{officialExtensions: [{name}]}}}}");
@@ -165,6 +178,70 @@ async fn a_schematic_is_checked_and_registered_before_the_first_installation() -
     let id = factory.schematics().pop().context("a schematic")?;
     let config = node.config().context("a configuration")?;
     ensure!(config.contains(&format!("/metal-installer/{id}:v1.14.3")));
+    Box::pin(a_worker_loses_its_extension_only_if_a_script_names_it(
+        cluster, &id,
+    ))
+    .await
+}
+
+/// The schematic `shared` of the cluster lacks an extension that two new workers have booted.
+async fn a_worker_loses_its_extension_only_if_a_script_names_it(
+    mut cluster: NewCluster,
+    shared: &str,
+) -> Result<()> {
+    let kubectl = ground().await?.plane.kubectl();
+    let subnet = Subnet::claim()?;
+    let own = "ab".repeat(32);
+    let mut workers = Vec::new();
+    for (number, name) in [(1, "extended-keeps"), (2, "extended-loses")] {
+        let spec = NodeSpec {
+            image: ImageSpec {
+                schematic: Some(own.clone()),
+                extensions: vec!["iscsi-tools".to_owned(), "zfs".to_owned()],
+                definition: "customization: {systemExtensions: {officialExtensions: [siderolabs/iscsi-tools, siderolabs/zfs]}}".to_owned(),
+                ..ImageSpec::default()
+            },
+            ..NodeSpec::maintenance(name, &subnet.address(number).to_string())?
+        };
+        let node = cluster.fleet.add(spec).await?;
+        let add = format!("machine add {} --cluster extended", node.address());
+        let added = run(&kubectl, &add.split(' ').collect::<Vec<_>>(), "").await?;
+        check_output(&added, 0, &[])?;
+        workers.push(node);
+    }
+    let approve = async |node: &NodeHandle, flags: &str| {
+        let line = format!(
+            "machine approve {} --role worker --disk DISK-{} --fingerprint {} {flags}",
+            node.uuid().to_lowercase(),
+            node.name(),
+            node.fingerprint()
+        );
+        run(&kubectl, &line.split_whitespace().collect::<Vec<_>>(), "").await
+    };
+    let (keeps, loses) = (&workers[0], &workers[1]);
+
+    let flag = "--accept removeFromImage=zfs";
+    let held = approve(keeps, "--accept removeFromImage=iscsi-tools").await?;
+    let loss = "lacks extensions that the machine has booted: zfs.";
+    check_output(&held, 3, &[loss, "nothing was changed", flag])?;
+    let mut lines = held.out.lines().map(str::trim);
+    let advice = lines.find(|line| line.starts_with("kubectl patch"));
+    let path = plugins(&kubectl)?;
+    let mut shell = Command::new("/bin/sh");
+    shell.env("PATH", path.path());
+    let patched = kubectl
+        .exec(shell, &["-c", advice.context("a command")?], "")
+        .await?;
+    ensure!(patched.ok, "{patched:?}");
+    check_output(&approve(keeps, "").await?, 0, &["approved"])?;
+    check_output(&approve(loses, flag).await?, 0, &[loss, "approved"])?;
+
+    cluster.joined().await?;
+    for (node, schematic) in [(keeps, own.as_str()), (loses, shared)] {
+        let config = node.config().context("a configuration")?;
+        let image = format!("/metal-installer/{schematic}:");
+        ensure!(config.contains(&image), "{} lacks {image}", node.name());
+    }
     Ok(())
 }
 

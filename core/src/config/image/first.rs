@@ -107,7 +107,7 @@ pub fn schematic_to_register(source: Source, hardware: &Hardware) -> Option<Regi
 
 /// Returns the image that a machine has booted, if the machine will run an installer. No installer
 /// runs if Talos is already on a disk, or if the machine is a container.
-fn booted_image_if_installing(hardware: &Hardware) -> Option<&BootImage> {
+pub(super) fn booted_image_if_installing(hardware: &Hardware) -> Option<&BootImage> {
     let is_installed = hardware.disks.iter().any(|disk| disk.system == Some(true));
     if is_installed {
         return None;

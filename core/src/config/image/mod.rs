@@ -8,6 +8,7 @@
 mod first;
 mod installed;
 mod installer;
+mod lost;
 mod patched;
 mod record;
 mod schematic;
@@ -21,6 +22,7 @@ pub(crate) use first::first_installer;
 pub use first::{check_first, schematic_to_register};
 pub(crate) use installer::installer_like_running;
 pub use installer::{Installer, Origin, PUBLIC_FACTORY, running_schematic};
+pub use lost::{KeepExtensions, LostExtensions};
 pub use patched::has_other_schematic;
 pub use record::is_complete;
 pub(crate) use record::update_record;

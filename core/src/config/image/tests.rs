@@ -386,6 +386,45 @@ fn an_image_gets_the_tag_of_the_version() {
 }
 
 #[test]
+#[rustfmt::skip]
+fn a_first_installation_names_the_extensions_that_it_would_remove() {
+    use KeepExtensions::{EditPatch, NameImage, SetImage};
+    let only_iscsi = "customization: {systemExtensions: {officialExtensions: [siderolabs/iscsi-tools]}}";
+    let both = "iscsi-tools util-linux-tools";
+    let booted_image = || SetImage(expand("F/metal-installer/ISCSI:v1.13.9"));
+    let mirrored_image = SetImage(expand("r.example/metal-installer/ISCSI:v1.13.9"));
+    // Columns: what the machine has booted, the image of the cluster, of the machine and of a
+    // patch, and the expected loss.
+    for (booted, named, own, patched, want) in [
+        ("iscsi", "", None, None, None),
+        ("iscsi", ISCSI, None, None, None),
+        ("iscsi", STOCK, None, None, None),
+        ("iscsi", "F/metal-installer/ISCSI", None, None, None),
+        ("empty", ISCSI, None, None, None),
+        ("arguments", ISCSI, None, None, None),
+        ("iscsi", only_iscsi, None, None, Some(("util-linux-tools", true, booted_image()))),
+        ("iscsi", "r.example/metal-installer/EMPTY", None, None, Some((both, true, mirrored_image))),
+        ("iscsi", "F/metal-installer/ARGUMENTS", None, None, Some((both, false, booted_image()))),
+        ("iscsi", "r.example/own", None, None, Some((both, false, booted_image()))),
+        ("zfs", "r.example/own", None, None, None),
+        ("zfs", ISCSI, None, None, Some(("zfs", true, NameImage))),
+        ("iscsi", ARGUMENTS, Some("r.example/own"), None, None),
+        ("iscsi", ARGUMENTS, None, Some("F/metal-installer/ISCSI"), None),
+        ("iscsi", ISCSI, Some("r.example/own"), Some("F/metal-installer/EMPTY"), Some((both, true, EditPatch))),
+    ] {
+        let machine = json!({
+            "metadata": {"name": "a"}, "status": {"hardware": {"bootImage": running(booted)}},
+            "spec": {"approval": "Pending", "identity": {"uuid": "a"}, "install": {"disk": "/dev/sda", "image": own}},
+        });
+        let machine = serde_json::from_value(machine).expect("a machine");
+        let lost = LostExtensions::of(&machine, &cluster(named), patched.map(expand).as_deref());
+        let found = lost.map(|lost| (lost.names.join(" "), lost.is_certain, lost.remedy));
+        let want = want.map(|(names, is_certain, remedy)| (names.to_owned(), is_certain, remedy));
+        assert_eq!(found, want, "{booted} {named} {own:?} {patched:?}");
+    }
+}
+
+#[test]
 fn a_first_installation_keeps_platform_and_signature_and_has_a_version() {
     for (booted, named, want) in [
         ("empty", "r.example/own", Ok("r.example/own:v1.13.9")),

@@ -7,7 +7,8 @@ use crate::actions::api::error::bounded;
 use crate::actions::config::{ConfigError, read_additions, render};
 use crate::actions::text::rows::{Row, list};
 use ichor_core::config::claims::patched_addresses;
-use ichor_core::config::configuration::Objects;
+use ichor_core::config::configuration::{Objects, install_image};
+use ichor_core::config::image::LostExtensions;
 use ichor_core::config::patch_text::is_unread;
 use ichor_core::talos::disks::{Disk, may_match};
 use ichor_crds::{HardwareDisk, TalosCluster, TalosMachine};
@@ -23,7 +24,7 @@ pub enum Installation {
     ByUser,
 }
 
-/// The parts of a configuration that come from patches and storages.
+/// The parts of a configuration that come from patches and storages, and the effect of its installer.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Additions {
     /// The names of the patches.
@@ -34,6 +35,8 @@ pub struct Additions {
     pub addresses: Vec<String>,
     /// Disks on which Talos may create volumes because of them.
     pub disks: Vec<VolumeDisk>,
+    /// The extensions of the booted image that the installer lacks.
+    pub lost_extensions: Option<LostExtensions>,
 }
 
 /// A disk on which Talos may create volumes.
@@ -67,7 +70,11 @@ impl Installation {
         }
         let (mut patches, storages) = read_additions(client, &machine).await?;
         if patches.is_empty() && storages.is_empty() {
-            return Ok(Self::ByIchor(Additions::default()));
+            return Ok(Self::ByIchor(Additions {
+                lost_extensions: cluster
+                    .and_then(|cluster| LostExtensions::of(&machine, &cluster.spec, None)),
+                ..Additions::default()
+            }));
         }
         // An approver may not read Secrets.
         let unread = patches.extract_if(.., |it| is_unread(&it.spec));
@@ -80,7 +87,19 @@ impl Installation {
             patches,
             storages,
         };
-        Self::of(&objects, &approval.disk, unread)
+        let config = render(&objects, None, None)?;
+        let patched_image = install_image(&config).filter(|image| {
+            let mut patches = objects.patches.iter();
+            patches.any(|patch| patch.spec.patch.contains(image))
+        });
+        Ok(Self::ByIchor(Additions {
+            lost_extensions: LostExtensions::of(
+                &objects.machine,
+                &objects.cluster.spec,
+                patched_image,
+            ),
+            ..Additions::of(&objects, &config, &approval.disk, unread)
+        }))
     }
 
     /// Determines the installation on `disk` of a machine that gets the configuration of these objects. `unread` describes other patches.
@@ -90,15 +109,15 @@ impl Installation {
         unread: Vec<String>,
     ) -> Result<Self, ConfigError> {
         let config = render(objects, None, None)?;
-        let addresses = patched_addresses(&objects.machine, &config).into_iter();
-        Ok(Self::ByIchor(Additions {
-            addresses: addresses
-                .map(|address| objects.concealed().message(&address.to_string()))
-                .collect(),
-            patches: [names(&objects.patches), unread].concat(),
-            storages: names(&objects.storages),
-            disks: volume_disks(&config, &objects.machine, disk),
-        }))
+        Ok(Self::ByIchor(Additions::of(objects, &config, disk, unread)))
+    }
+
+    /// The extensions that the machine has booted, and that its installer lacks.
+    pub(crate) fn lost_extensions(&self) -> Option<&LostExtensions> {
+        match self {
+            Self::ByIchor(additions) => additions.lost_extensions.as_ref(),
+            Self::ByUser => None,
+        }
     }
 
     /// Describes what happens to the disks. Talos is installed on `disk`.
@@ -138,6 +157,22 @@ impl Installation {
         let all = all.into_iter().filter(|(_, names)| !names.is_empty());
         all.map(|(label, names)| list(label, names.iter().cloned()))
             .collect()
+    }
+}
+
+impl Additions {
+    /// Finds the additions in `config`, which was rendered from `objects`.
+    fn of(objects: &Objects, config: &Config, disk: &HardwareDisk, unread: Vec<String>) -> Self {
+        let addresses = patched_addresses(&objects.machine, config).into_iter();
+        Self {
+            addresses: addresses
+                .map(|address| objects.concealed().message(&address.to_string()))
+                .collect(),
+            patches: [names(&objects.patches), unread].concat(),
+            storages: names(&objects.storages),
+            disks: volume_disks(config, &objects.machine, disk),
+            lost_extensions: None,
+        }
     }
 }
 
@@ -265,6 +300,7 @@ mod tests {
             patches: vec!["registry".to_owned(), "sysctls".to_owned()],
             storages: vec!["fast".to_owned()],
             disks: volumes,
+            lost_extensions: None,
         });
         let rows = [none.rows(), some.rows()].concat();
         let lines: Vec<_> = rows.iter().flat_map(Row::lines).collect();

@@ -4,7 +4,11 @@ use super::installation::Installation;
 use super::plan::{Approval, describe};
 use crate::actions::machine::inspection::role_name;
 use crate::actions::text::rows::{self, Row, row, visible};
+use crate::actions::text::shell_quoted;
+use ichor_core::config::image::{KeepExtensions, LostExtensions};
 use ichor_crds::{BootImage, HardwareDisk, MachineNetwork, Taint, TalosMachine};
+use kube::ResourceExt as _;
+use serde_json::json;
 
 /// The label of the row with the approved addresses.
 const NETWORK_LABEL: &str = "network";
@@ -71,8 +75,13 @@ fn boot_image(image: &BootImage, version: Option<&str>) -> Row {
 }
 
 impl Approval {
-    /// The settings being approved, with what patches and storages add to them.
-    pub(crate) fn rows_with(&self, installation: &Installation) -> Vec<Row> {
+    /// The settings being approved for `machine`, with what patches and storages add to them, and
+    /// the extensions that it would lose.
+    pub(crate) fn rows_with(
+        &self,
+        machine: &TalosMachine,
+        installation: &Installation,
+    ) -> Vec<Row> {
         let mut rows = self.rows();
         if let Installation::ByIchor(additions) = installation
             && !additions.addresses.is_empty()
@@ -93,7 +102,46 @@ impl Approval {
                 ),
             );
         }
-        [rows, installation.rows()].concat()
+        rows.extend(installation.rows());
+        let lost = installation.lost_extensions();
+        rows.extend(lost.map(|lost| self.loss_row(machine, lost)));
+        rows
+    }
+
+    /// Names the extensions that the machine would lose, and says how to keep them.
+    fn loss_row(&self, machine: &TalosMachine, lost: &LostExtensions) -> Row {
+        let remedy = match &lost.remedy {
+            KeepExtensions::SetImage(image) => format!(
+                "let an administrator give the machine the image that it has booted, and then approve it:\n{}",
+                self.set_image_command(machine, image)
+            ),
+            KeepExtensions::NameImage => {
+                "set spec.install.image of the TalosMachine to an installer that has them, and then approve it".to_owned()
+            }
+            KeepExtensions::EditPatch => {
+                "change the installer image in the patch that sets it, and then approve the machine".to_owned()
+            }
+        };
+        let lacks = if lost.is_certain { "lacks" } else { "may lack" };
+        let names = visible(&lost.names.join(", "));
+        let text = format!(
+            "the installer {lacks} extensions that the machine has booted: {names}. To keep them, {remedy}"
+        );
+        rows::paragraph("warning", &text)
+    }
+
+    /// Returns the command that sets `spec.install.image`. It also sets the disk of this approval,
+    /// because `spec.install` requires a disk.
+    fn set_image_command(&self, machine: &TalosMachine, image: &str) -> String {
+        let mut install = json!(self.spec.install);
+        install["image"] = image.into();
+        let patch = json!([{"op": "add", "path": "/spec/install", "value": install}]);
+        format!(
+            "kubectl patch talosmachine {} -n {} --type json -p {}",
+            machine.name_any(),
+            machine.namespace().unwrap_or_default(),
+            shell_quoted(&patch.to_string())
+        )
     }
 
     /// The settings being approved. Other users may have set some of them.
