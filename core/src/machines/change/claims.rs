@@ -4,48 +4,19 @@
 //! at which it may have them, on its disk or running, until they are proven or have failed. `gate`
 //! keeps claimed parts from all other machines.
 
+pub use crate::machines::facts::claim::{ClaimEnd, PartClaim};
+
 use super::proofs::Proofs;
 use super::text::try_again;
 use crate::MachineExt as _;
 use crate::common::time::elapsed;
-use crate::last_change::{ChangeState, Content, LastChange};
+use crate::last_change::{ChangeState, LastChange};
 use crate::machines::SETTLES_PER_TRIAL;
 use crate::talos::membership::{health, is_powered_off};
-use ichor_crds::{MachineRole, RiskyChange, StagePurpose, TalosCluster, TalosMachine, Verdict};
+use ichor_crds::{MachineRole, StagePurpose, TalosCluster, TalosMachine, Verdict};
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
 use std::time::Duration;
-
-/// The parts that one machine has staged or tests, and that have no verdict yet.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PartClaim {
-    /// The name of the TalosMachine.
-    pub machine: String,
-    /// The name of the machine for messages.
-    pub label: String,
-    /// The role of the machine.
-    pub role: Option<MachineRole>,
-    /// The recorded parts of the change.
-    pub content: Content,
-    /// What ends the claim.
-    pub end: ClaimEnd,
-    /// The entry for `spec.accept` that ends the claim at once.
-    pub consent: Option<RiskyChange>,
-}
-
-/// What ends a claim.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ClaimEnd {
-    /// The trial of a change that has taken effect at once. The rollout orders such changes by itself.
-    Trial,
-    /// Any other verdict that is about to come.
-    Verdict,
-    /// The verdict after a reboot that nobody has requested yet. A change has broken the machine, and its
-    /// correction is staged.
-    Reboot,
-    /// A person, because the verdict is overdue, or the machine is powered off.
-    Person,
-}
 
 /// The durations after which a claim needs a person.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

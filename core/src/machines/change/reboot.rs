@@ -11,7 +11,9 @@ use crate::earlier::change::{has_inherited_reboot, may_have_inherited_reboot};
 use crate::last_change::{Content, is_active, reboot_record};
 use crate::machines::{Facts, RebootProgress, Settings, Trial};
 use ichor_crds::text::bounded;
-use ichor_crds::{EXPLANATION_MAX, RebootRecord, TalosMachine, TalosMachineStatus};
+use ichor_crds::{
+    DeliveryOutcome, EXPLANATION_MAX, RebootRecord, TalosMachine, TalosMachineStatus,
+};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::Value;
@@ -33,6 +35,27 @@ pub(crate) fn is_reboot_recorded(facts: &Facts) -> bool {
     let boot = facts.running().and_then(|seen| seen.boot_id.as_ref());
     let recorded_on = facts.requests.reboot.recorded_on.as_ref();
     recorded_on.is_some() && (boot.is_none() || boot == recorded_on)
+}
+
+/// Returns the stored response to the operation that asks for the pending change.
+pub(crate) fn delivery_response(facts: &Facts) -> Option<DeliveryOutcome> {
+    let request = facts.requests.reboot.delivery.as_ref()?;
+    let delivery = facts.machine.status.as_ref()?.delivery.as_ref()?;
+    (delivery.request == request.id).then_some(delivery.outcome)
+}
+
+/// Whether an operation asks for the pending change. After `Without`, the operation has checked the boot
+/// of the running configuration, so nothing may be staged for that request.
+pub(crate) fn is_delivery_open(facts: &Facts) -> bool {
+    facts.requests.reboot.delivery.is_some()
+        && delivery_response(facts) != Some(DeliveryOutcome::Without)
+}
+
+/// Removes the response to a request that has ended. It stays while the recorded reboot is awaited.
+pub(crate) fn forget_ended_request(status: &mut TalosMachineStatus, facts: &Facts) {
+    if delivery_response(facts).is_none() && !is_reboot_recorded(facts) {
+        status.delivery = None;
+    }
 }
 
 /// Returns the time of the latest step of a reboot in progress: the request, or else the start of

@@ -6,7 +6,7 @@ use crate::config::configuration::Rendered;
 use crate::config::links::Links;
 use crate::git::pruned::Count;
 use crate::last_change::ServerKind;
-use crate::machines::change::claims::PartClaim;
+use crate::machines::facts::claim::PartClaim;
 use crate::talos::controllers::Subnets;
 use crate::talos::volumes::Volumes;
 use ichor_crds::DeliveryRequest;

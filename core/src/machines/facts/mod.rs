@@ -1,5 +1,6 @@
 //! The facts about a machine, as plain data.
 
+pub(crate) mod claim;
 pub(super) mod comparison;
 pub(super) mod groups;
 pub(super) mod identity;

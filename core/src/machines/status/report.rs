@@ -10,8 +10,8 @@ use crate::machines::facts::{Facts, Trial};
 use crate::machines::health::{api_server, readiness, restarts, volumes};
 use crate::machines::hold::Hold;
 use crate::machines::joining::bootstrap;
-use crate::machines::upkeep::delivery;
 use crate::machines::{Settings, status};
+use ichor_crds::conditions::operation::FINDING_UNCONFIRMED;
 use ichor_crds::conditions::{STALLED, machine as reason};
 use ichor_crds::{TalosClusterStatus, TalosMachineStatus};
 use std::time::Duration;
@@ -55,9 +55,11 @@ impl Report {
 
 /// The reasons for which a change may wait for days. If the machine is also unhealthy, the message
 /// of `Ready` names that fault too.
-pub const LONG_WAITS: [&str; 8] = [
+pub const LONG_WAITS: [&str; 10] = [
+    FINDING_UNCONFIRMED,
     reason::AWAITING_ACCEPTANCE,
     reason::CHANGE_UNDONE,
+    reason::DRAIN_BLOCKED,
     reason::HEALTH_CHECK_FAILED,
     reason::INSTALL_TIME_ONLY_CHANGE,
     reason::NODE_DRIFTED,
@@ -94,7 +96,7 @@ pub(crate) fn report(
     defects::write_defects(&mut status, facts);
     volumes::set_volume_condition(&mut status, facts, settings);
     stage::forget_ended_stage(&mut status, facts, state);
-    delivery::forget_ended_request(&mut status, facts);
+    reboot::forget_ended_request(&mut status, facts);
     forget_unsafe_stage(&mut status);
     forget_ended_change(&mut status);
     derive_conditions(&mut status, &facts.machine, facts.now);

@@ -1,16 +1,21 @@
 //! Builds the reports for a machine whose planned change cannot be made now.
 
-use super::plan::report_hold;
+use super::delivery;
+use super::reboot::is_automatic;
 use super::rules::awaited_operation;
 use crate::MachineExt as _;
-use crate::last_change::ChangeState;
-use crate::machines::change::reboot::postpone;
-use crate::machines::hold::Hold;
-use crate::machines::{Facts, Report, Settings, rules};
+use crate::last_change::{ChangeState, has_pending_change};
+use crate::machines::change::reboot::{is_published, postpone, publish, unpublish};
+use crate::machines::hold::{Hold, Outlook};
+use crate::machines::status::report::report;
+use crate::machines::{Comparison, DryRun, Facts, Report, Settings, rules};
 use crate::talos::halt::Wait;
 use crate::talos::membership::{is_running, ready};
+use ichor_crds::EXPLANATION_MAX;
 use ichor_crds::conditions::machine as reason;
 use ichor_crds::conditions::reclaim::KUBERNETES_UNAVAILABLE;
+use ichor_crds::text::bounded;
+use ichor_machineconfig::Effect;
 use std::time::Duration;
 
 /// Reasons of `Ready` that are obsolete once a machine only waits for its turn, and so must be
@@ -104,6 +109,72 @@ pub fn report_turn(facts: &Facts, waited: Duration, settings: &Settings) -> Repo
         Wait::new(reason::CLUSTER_TRANSITIONING, text),
         settings,
     )
+}
+
+/// Builds the report for a machine whose change is held. A change that needs a reboot is published
+/// nevertheless, so that a plan shows what keeps it from the machine.
+pub(super) fn report_hold(
+    facts: &Facts,
+    health: Option<&Hold>,
+    hold: &Hold,
+    settings: &Settings,
+) -> Report {
+    let shown = with_health(health, hold.clone());
+    let mut report = report(facts, Some(&shown), health.is_none(), settings);
+    let status = &mut report.status;
+    let is_commit_whole = facts.objects.edits_end_in.is_none();
+    if is_commit_whole && !may_need_reboot(facts) {
+        if facts.upkeep.is_some() {
+            unpublish(status);
+        }
+        delivery::respond_without_change(status, facts, settings);
+        return report;
+    }
+    // Operations wait for the end of a pause by themselves. They then go on before this status changes.
+    let blocks = hold.outlook == Outlook::Lasts && hold.reason != reason::PAUSED;
+    let blocker = blocks.then_some(hold.message.as_str());
+    let has_passed_dry_run = facts.upkeep.iter().any(|upkeep| {
+        matches!(
+            upkeep.dry_run,
+            Some(DryRun::AppliesLive | DryRun::NeedsReboot)
+        )
+    });
+    match facts.update() {
+        Some(update) if is_commit_whole && (blocker.is_some() || has_passed_dry_run) => {
+            publish(status, facts, update, blocker);
+        }
+        Some(_) => {}
+        None => {
+            if let Some(record) = &mut status.reboot
+                && has_pending_change(&facts.machine)
+                && let Some(cause) = blocker
+            {
+                record.blocked_by = Some(bounded(cause, EXPLANATION_MAX));
+            }
+        }
+    }
+    // The reboot policy has drained the machine. It waits for the response instead of skipping it.
+    let stays_due = facts.requests.reboot.delivery.is_some()
+        && hold.outlook != Outlook::Lasts
+        && facts
+            .update()
+            .is_some_and(|update| is_published(facts, update) || has_passed_dry_run);
+    if stays_due && let Some(record) = &mut status.reboot {
+        record.automatic = is_automatic(facts, settings).then_some(true);
+    }
+    delivery::respond_to_hold(status, facts, hold, settings);
+    report
+}
+
+/// Whether the machine has a change that needs a reboot, or the comparison does not show that.
+pub(super) fn may_need_reboot(facts: &Facts) -> bool {
+    facts.upkeep.iter().any(|upkeep| match &upkeep.comparison {
+        Comparison::Update(update) => {
+            !update.differences.is_empty() && upkeep.effect() == Effect::Reboot
+        }
+        Comparison::Unreadable | Comparison::NotRendered(_) => true,
+        Comparison::Unchanged | Comparison::Waits(_) => false,
+    })
 }
 
 /// Appends the message of `hold` to the machine's health problem. Without a problem, returns

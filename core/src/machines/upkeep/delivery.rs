@@ -3,31 +3,11 @@
 
 use super::staging::has_reason;
 use crate::common::time::elapsed;
-use crate::machines::change::reboot::is_reboot_recorded;
+use crate::machines::change::reboot::{delivery_response, is_delivery_open};
 use crate::machines::hold::{Hold, Outlook};
 use crate::machines::{Facts, SETTLES_PER_TRIAL, Settings, configures_machines};
 use ichor_crds::text::bounded;
 use ichor_crds::{Delivery, DeliveryOutcome, EXPLANATION_MAX, StageState, TalosMachineStatus};
-
-/// Returns the stored response to the current request.
-pub(super) fn response(facts: &Facts) -> Option<DeliveryOutcome> {
-    let request = facts.requests.reboot.delivery.as_ref()?;
-    let delivery = facts.machine.status.as_ref()?.delivery.as_ref()?;
-    (delivery.request == request.id).then_some(delivery.outcome)
-}
-
-/// Whether an operation asks for the pending change. After `Without`, the operation has checked the boot
-/// of the running configuration, so nothing may be staged for that request.
-pub(super) fn is_open(facts: &Facts) -> bool {
-    facts.requests.reboot.delivery.is_some() && response(facts) != Some(DeliveryOutcome::Without)
-}
-
-/// Removes the response to a request that has ended. It stays while the recorded reboot is awaited.
-pub(crate) fn forget_ended_request(status: &mut TalosMachineStatus, facts: &Facts) {
-    if response(facts).is_none() && !is_reboot_recorded(facts) {
-        status.delivery = None;
-    }
-}
 
 /// Responds that the pending change is on the disk.
 pub(super) fn respond_staged(status: &mut TalosMachineStatus, facts: &Facts) {
@@ -62,7 +42,7 @@ pub(crate) fn respond_to_hold(
     };
     if !is_worth_waiting {
         respond_finally(status, facts, Some(hold), settings);
-    } else if response(facts) != Some(DeliveryOutcome::Staged) || status.staged.is_none() {
+    } else if delivery_response(facts) != Some(DeliveryOutcome::Staged) || status.staged.is_none() {
         respond(status, facts, DeliveryOutcome::Waiting, Some(&hold.message));
     }
 }
@@ -99,7 +79,7 @@ fn respond(
     message: Option<&str>,
 ) {
     if let Some(request) = &facts.requests.reboot.delivery
-        && is_open(facts)
+        && is_delivery_open(facts)
     {
         status.delivery = Some(Box::new(Delivery {
             request: request.id.clone(),

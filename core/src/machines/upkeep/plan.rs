@@ -1,6 +1,6 @@
 //! Turns the next step for a running machine into a plan.
 
-use super::delay::{report_turn, with_health};
+use super::delay::{may_need_reboot, report_hold, report_turn, with_health};
 use super::order::turn;
 use super::reboot::{awaited_reboot_hold, is_automatic};
 use super::rollout::{Rollout, Turn};
@@ -10,23 +10,19 @@ use super::{confirmation, delivery};
 use crate::Next;
 use crate::common::time::truncate_to_seconds;
 use crate::config::configuration::{Rendered, Update};
-use crate::last_change::{has_pending_change, pending_hash, staged_hash};
-use crate::machines::change::reboot::{is_published, publish, unpublish};
+use crate::last_change::{pending_hash, staged_hash};
+use crate::machines::change::reboot::{publish, unpublish};
 use crate::machines::change::record::{record_update, record_withdrawal};
 use crate::machines::change::send::Mode;
 use crate::machines::change::stage::{has_lost_stage, note_stage};
 use crate::machines::health::readiness::unhealthy_hold;
-use crate::machines::hold::{Hold, Outlook, set_ready};
+use crate::machines::hold::{Hold, set_ready};
 use crate::machines::status::report::{Report, report};
-use crate::machines::{Comparison, DryRun, Facts, Settings, configures_machines};
+use crate::machines::{Facts, Settings, configures_machines};
 use crate::talos::calls::Answer;
 use crate::talos::membership::has_joined;
 use ichor_crds::conditions::machine as reason;
-use ichor_crds::text::bounded;
-use ichor_crds::{
-    DeliveryOutcome, EXPLANATION_MAX, StagePurpose, StageState, TalosMachine, TalosMachineStatus,
-};
-use ichor_machineconfig::Effect;
+use ichor_crds::{DeliveryOutcome, StagePurpose, StageState, TalosMachine, TalosMachineStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use std::time::{Duration, Instant};
 
@@ -184,72 +180,6 @@ fn at_rest(facts: &Facts, health: Option<&Hold>, settings: &Settings) -> Report 
         }
     }
     report
-}
-
-/// Builds the report for a machine whose change is held. A change that needs a reboot is published
-/// nevertheless, so that a plan shows what keeps it from the machine.
-pub(super) fn report_hold(
-    facts: &Facts,
-    health: Option<&Hold>,
-    hold: &Hold,
-    settings: &Settings,
-) -> Report {
-    let shown = with_health(health, hold.clone());
-    let mut report = report(facts, Some(&shown), health.is_none(), settings);
-    let status = &mut report.status;
-    let is_commit_whole = facts.objects.edits_end_in.is_none();
-    if is_commit_whole && !may_need_reboot(facts) {
-        if facts.upkeep.is_some() {
-            unpublish(status);
-        }
-        delivery::respond_without_change(status, facts, settings);
-        return report;
-    }
-    // Operations wait for the end of a pause by themselves. They then go on before this status changes.
-    let blocks = hold.outlook == Outlook::Lasts && hold.reason != reason::PAUSED;
-    let blocker = blocks.then_some(hold.message.as_str());
-    let has_passed_dry_run = facts.upkeep.iter().any(|upkeep| {
-        matches!(
-            upkeep.dry_run,
-            Some(DryRun::AppliesLive | DryRun::NeedsReboot)
-        )
-    });
-    match facts.update() {
-        Some(update) if is_commit_whole && (blocker.is_some() || has_passed_dry_run) => {
-            publish(status, facts, update, blocker);
-        }
-        Some(_) => {}
-        None => {
-            if let Some(record) = &mut status.reboot
-                && has_pending_change(&facts.machine)
-                && let Some(cause) = blocker
-            {
-                record.blocked_by = Some(bounded(cause, EXPLANATION_MAX));
-            }
-        }
-    }
-    // The reboot policy has drained the machine. It waits for the response instead of skipping it.
-    let stays_due = facts.requests.reboot.delivery.is_some()
-        && hold.outlook != Outlook::Lasts
-        && facts
-            .update()
-            .is_some_and(|update| is_published(facts, update) || has_passed_dry_run);
-    if stays_due && let Some(record) = &mut status.reboot {
-        record.automatic = is_automatic(facts, settings).then_some(true);
-    }
-    delivery::respond_to_hold(status, facts, hold, settings);
-    report
-}
-
-/// Whether the machine has a change that needs a reboot, or the comparison does not show that.
-fn may_need_reboot(facts: &Facts) -> bool {
-    facts.upkeep.iter().any(|upkeep| match &upkeep.comparison {
-        Comparison::Update(update) => {
-            !update.differences.is_empty() && upkeep.effect() == Effect::Reboot
-        }
-        Comparison::Unreadable | Comparison::NotRendered(_) => true,
-        Comparison::Unchanged | Comparison::Waits(_) => false,
-    })
 }
 
 /// Whether a new configuration might repair an unhealthy machine. In its first boot, a machine is left alone until it is stuck.

@@ -1,6 +1,6 @@
 //! The rules for the configuration of a running machine, in the order in which they apply. Most reasons come from record 0060.
 
-use super::{confirmation, delivery, staging};
+use super::{confirmation, staging};
 use crate::MachineExt as _;
 use crate::common::text::{LINE_MAX, listed, shorten};
 use crate::common::version::{Minor, too_old};
@@ -12,7 +12,7 @@ use crate::last_change::{
 };
 use crate::machines::change::contact::{Arrival, arrival};
 use crate::machines::change::reboot::{
-    is_published, is_reboot_recorded, is_rebooting, was_requested,
+    is_delivery_open, is_published, is_reboot_recorded, is_rebooting, was_requested,
 };
 use crate::machines::change::stage::next_hash;
 use crate::machines::change::text::in_patches;
@@ -304,7 +304,7 @@ fn one_actor(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold
     }
     // Only the dry run may show that a change needs the reboot.
     let is_unchecked =
-        upkeep.dry_run.is_none() && upkeep.converged().is_none() && delivery::is_open(facts);
+        upkeep.dry_run.is_none() && upkeep.converged().is_none() && is_delivery_open(facts);
     let is_let_through = facts.requests.is_reboot
         && !is_reboot_recorded(facts)
         && (upkeep.effect() == Effect::Reboot || is_unchecked || is_broken(facts));

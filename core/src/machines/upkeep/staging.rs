@@ -1,12 +1,12 @@
 //! Decides when a change that needs a reboot is staged, and when it is withdrawn again
 //! [send-with-reboot]. At rest, the next boot of a machine has its running configuration.
 
-use super::delivery;
 use crate::config::configuration::Update;
 use crate::earlier::change::parts_of_inherited_id;
 use crate::last_change::{ChangeState, ID_LENGTH, reboot_record, staged_record, unproven_content};
 use crate::machines::change::reboot::{
-    is_reboot_recorded, is_rebooting, pending_id, was_requested,
+    delivery_response, is_delivery_open, is_reboot_recorded, is_rebooting, pending_id,
+    was_requested,
 };
 use crate::machines::change::record::record_withdrawal;
 use crate::machines::change::stage::{has_lost_stage, saved_stage};
@@ -41,7 +41,7 @@ pub(super) fn purpose(facts: &Facts, update: &Update, settings: &Settings) -> Op
         Some(StagePurpose::Repair)
     } else if is_accepted(facts, &pending_id(facts, update)) {
         Some(StagePurpose::Accepted)
-    } else if delivery::is_open(facts) {
+    } else if is_delivery_open(facts) {
         Some(StagePurpose::Reboot)
     } else {
         None
@@ -130,7 +130,7 @@ pub(super) fn has_reason(
             is_still_wanted && ids.any(|change| is_accepted(facts, change))
         }
         Some(StagePurpose::Reboot) => {
-            is_still_wanted && delivery::response(facts) == Some(DeliveryOutcome::Staged)
+            is_still_wanted && delivery_response(facts) == Some(DeliveryOutcome::Staged)
         }
         None => false,
     }
