@@ -5,7 +5,7 @@ use super::kinds::{Kind, Request, all_steps};
 use super::{Halt, Report, Settings, Wait, manual_action};
 use crate::Next;
 use crate::common::text::{LINE_MAX, listed, shorten};
-use crate::operations::steps::{Purpose, Step, pull};
+use crate::operations::steps::{Purpose, Step, delivery, pull};
 use ichor_crds::conditions::machine::DRAIN_BLOCKED;
 use ichor_crds::conditions::operation as reason;
 use ichor_crds::conditions::{COMPLETE, FAILED, SHUTDOWN, UNMANAGED_NODES, WAITING};
@@ -140,7 +140,9 @@ impl Draft {
             let is_next = is_running
                 && entry.failed.is_none()
                 && entry.step.as_deref() == Some(Step::Reboot.id());
-            entry.delivery_request.take_if(|_| !is_next);
+            if entry.delivery_request.take_if(|_| !is_next).is_some() {
+                entry.message.take_if(|text| text == delivery::STAGING);
+            }
         }
     }
 

@@ -4,15 +4,16 @@
 use super::{Assessment, Level, Step};
 use crate::HasConditions as _;
 use crate::common::text::listed;
+use crate::last_change::staged_record;
 use crate::talos::membership::is_powered_off;
-use ichor_crds::TalosMachine;
 use ichor_crds::conditions::controller::{BREAKS_NEXT_BOOT, SETTING_NOT_APPLIED};
 use ichor_crds::conditions::restart::KUBELET_EXITS;
 use ichor_crds::conditions::volume::VOLUMES_NOT_READ;
 use ichor_crds::conditions::{
-    CONTROLLER_WARNING, DISK_PRESSURE, KEEPS_RESTARTING, LINK_MISSING, OUTSIDE_SUBNETS,
+    CONTROLLER_WARNING, DISK_PRESSURE, KEEPS_RESTARTING, LINK_MISSING, OUTSIDE_SUBNETS, PAUSED,
     SERVERS_UNREACHABLE, VOLUME_FAILED,
 };
+use ichor_crds::{StagePurpose, TalosMachine};
 use std::collections::BTreeMap;
 
 /// The conditions of a machine that are warnings.
@@ -24,6 +25,8 @@ const CONDITIONS: [&str; 6] = [
     LINK_MISSING,
     SERVERS_UNREACHABLE,
 ];
+/// The kind of the warning about a staged change, which has no condition.
+const CHANGE_STAGED: &str = "ChangeStaged";
 /// Maximum number of items for one kind of warning.
 const ITEMS_MAX: usize = 8;
 
@@ -55,7 +58,28 @@ impl Warning {
             })
             // A restarting kubelet makes its machine unhealthy, which has an item already.
             .filter(|warning| warning.reason != KUBELET_EXITS)
+            .chain(Self::lasting_stage(machine))
             .collect()
+    }
+
+    /// Warns of a change that stays on the disk of a machine although no operation is about to boot it.
+    /// A repair is meant to be booted, and the state of a powered-off machine has its own warning.
+    fn lasting_stage(machine: &TalosMachine) -> Option<Self> {
+        let purpose = staged_record(machine)?.purpose;
+        let text = if purpose == Some(StagePurpose::Repair) || is_powered_off(machine) {
+            return None;
+        } else if machine.condition(PAUSED).is_some() {
+            "a change is staged, so any boot activates it. Even after a revert, Ichor withdraws it only when you end the pause"
+        } else if purpose == Some(StagePurpose::Accepted) {
+            "a change is staged, so any boot activates it. To withdraw it, remove stage from spec.accept of the TalosCluster"
+        } else {
+            return None;
+        };
+        Some(Self {
+            kind: CHANGE_STAGED,
+            reason: CHANGE_STAGED.to_owned(),
+            text: text.to_owned(),
+        })
     }
 
     pub(crate) fn disk_pressure() -> Self {

@@ -8,7 +8,7 @@ use ichor_core::config::image::Schematic;
 use ichor_core::last_change::{reboot_record, staged_record};
 use ichor_core::overview::{Inventory, Level, Step, cause_log, sentences};
 use ichor_crds::conditions::{VERSIONS_DIFFER, machine::UNHEALTHY};
-use ichor_crds::{Approval, BootImage, MachineRole, StageState, TalosMachine};
+use ichor_crds::{Approval, BootImage, MachineRole, TalosMachine};
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
 
@@ -29,7 +29,7 @@ pub fn machine_view(machine: &TalosMachine, inventory: &Inventory, now: Timestam
         inventory.outage_step(&name),
     ));
     rows.extend(other_conditions(conditions, assessment));
-    rows.extend(change_row(machine));
+    rows.extend(change_rows(machine));
     rows.extend(
         inventory
             .node_warning(&name)
@@ -39,22 +39,34 @@ pub fn machine_view(machine: &TalosMachine, inventory: &Inventory, now: Timestam
     View { rows, next }
 }
 
-/// Names the change that waits for a reboot by its ID, which is the value of the acceptance `stage`.
-fn change_row(machine: &TalosMachine) -> Option<rows::Row> {
-    let pending = reboot_record(machine)?;
-    let id = pending.change.as_ref()?;
-    let is_staged = staged_record(machine).is_some_and(|staged| {
-        staged.state == StageState::Saved
-            && pending.config_hash.as_ref() == Some(&staged.config_hash)
-    });
-    let (label, effect) = if is_staged {
-        ("staged", "any boot activates it")
-    } else if pending.blocked_by.is_some() {
-        ("pending", "it is blocked, so no reboot activates it")
-    } else {
-        ("pending", "only a reboot by Ichor activates it")
-    };
-    Some(rows::paragraph(label, &format!("change {id}; {effect}")))
+/// Names the change on the disk, and the one that waits for a reboot. Its ID is the value of the acceptance `stage`.
+fn change_rows(machine: &TalosMachine) -> Vec<rows::Row> {
+    let describe =
+        |label, id: &str, effect| rows::paragraph(label, &format!("change {id}; {effect}"));
+    let staged = staged_record(machine);
+    let pending = reboot_record(machine).and_then(|record| Some((record.change.as_ref()?, record)));
+    let mut lines = Vec::new();
+    if let Some(staged) = staged {
+        let same =
+            pending.filter(|(_, record)| record.config_hash.as_ref() == Some(&staged.config_hash));
+        let id = same.map(|(id, _)| id).or(staged.change.as_ref());
+        lines.push(describe(
+            "staged",
+            id.unwrap_or(&staged.config_hash),
+            "any boot activates it",
+        ));
+        if same.is_some() {
+            return lines;
+        }
+    }
+    if let Some((id, record)) = pending {
+        let effect = match record.blocked_by {
+            Some(_) => "it is blocked, so no reboot activates it",
+            None => "only a reboot by Ichor activates it",
+        };
+        lines.push(describe("pending", id, effect));
+    }
+    lines
 }
 
 /// Returns what to do about a machine whose vitals were read. Its logs can then be read, too. `failing` is the step for a service that fails.
@@ -249,38 +261,33 @@ mod tests {
 
     #[test]
     fn a_change_is_shown_with_its_id_and_with_what_activates_it() {
-        let stage = |hash, state| json!({"configHash": hash, "state": state});
-        for (blocker, staged, label, effect) in [
+        let stage = |hash| json!({"configHash": hash, "state": "Saved", "change": "c0"});
+        let pending = json!({"configHash": "a", "change": "c1"});
+        let blocked = json!({"change": "c1", "blockedBy": "why"});
+        let waits = ("pending", "c1; only a reboot by Ichor activates it");
+        let is_blocked = ("pending", "c1; it is blocked, so no reboot activates it");
+        let earlier = ("staged", "c0; any boot activates it");
+        for (reboot, staged, want) in [
+            (&pending, Value::Null, vec![waits]),
+            (&blocked, Value::Null, vec![is_blocked]),
             (
-                None,
-                Value::Null,
-                "pending",
-                "only a reboot by Ichor activates it",
+                &pending,
+                stage("a"),
+                vec![("staged", "c1; any boot activates it")],
             ),
-            (
-                Some("why"),
-                Value::Null,
-                "pending",
-                "it is blocked, so no reboot activates it",
-            ),
-            (None, stage("a", "Saved"), "staged", "any boot activates it"),
-            (
-                None,
-                stage("a", "Withdrawing"),
-                "pending",
-                "only a reboot by Ichor activates it",
-            ),
-            (
-                None,
-                stage("b", "Saved"),
-                "pending",
-                "only a reboot by Ichor activates it",
-            ),
+            (&pending, stage("b"), vec![earlier, waits]),
+            (&Value::Null, stage("b"), vec![earlier]),
         ] {
-            let status = json!({"reboot": {"configHash": "a", "change": "c1", "blockedBy": blocker}, "staged": staged});
-            let row = change_row(&machine("Approved", &status)).expect("a row");
-            let text = rows::Values::Text(format!("change c1; {effect}"));
-            assert_eq!((row.label, row.values), (label, text));
+            let status = json!({"reboot": reboot, "staged": staged});
+            let found: Vec<_> = change_rows(&machine("Approved", &status))
+                .into_iter()
+                .map(|row| (row.label, row.values))
+                .collect();
+            let want: Vec<_> = want
+                .into_iter()
+                .map(|(label, text)| (label, rows::Values::Text(format!("change {text}"))))
+                .collect();
+            assert_eq!(found, want);
         }
     }
 

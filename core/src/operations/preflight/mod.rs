@@ -44,7 +44,7 @@ type Check = fn(&Facts<'_>, &Readings) -> Vec<Finding>;
 
 /// The checks, in the order in which a plan shows their findings. Data loss comes last, so that it
 /// appears right above the prompt for confirmation.
-const CHECKS: [Check; 36] = [
+const CHECKS: [Check; 37] = [
     request::downgrade,
     kubernetes::removed_apis,
     kubernetes::components,
@@ -74,6 +74,7 @@ const CHECKS: [Check; 36] = [
     pending::claimed_changes,
     pending::installed_versions,
     pending::etcd_of_only_control_plane,
+    pending::control_plane_first,
     pending::not_yet_pending,
     pending::power_offs,
     drain::last_healthy_node,

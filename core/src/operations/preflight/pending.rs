@@ -2,6 +2,7 @@
 //! upgrade has installed.
 
 use super::{BootSource, Facts, Finding, Hold, Readings, by_machine};
+use crate::common::text::namespace_flag;
 use crate::config::image::Installer;
 use crate::config::sections;
 use crate::last_change::{
@@ -11,7 +12,7 @@ use crate::machines::staged_warning;
 use crate::operations::steps::Step;
 use crate::operations::{Kind, Request};
 use crate::talos::calls::installation_on;
-use crate::talos::membership::ready;
+use crate::talos::membership::{is_healthy, ready};
 use crate::{HasConditions as _, MachineExt as _};
 use ichor_crds::TalosMachine;
 use ichor_crds::conditions::{NEEDS_REBOOT, machine as reason};
@@ -82,6 +83,32 @@ pub(super) fn etcd_of_only_control_plane(facts: &Facts<'_>, _: &Readings) -> Vec
         .rebooted()
         .filter(|machine| machine.is_control_plane() && changes_etcd(machine));
     by_machine(affected.map(|machine| (machine.label(), Finding::warning(text))))
+}
+
+/// Warns if a control plane boots a change before a worker that could test it. A rolling reboot begins
+/// with that worker, but an upgrade and the reboot of one machine do not.
+pub(super) fn control_plane_first(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding> {
+    let Some(first) = facts.rebooted().next().filter(|it| it.is_control_plane()) else {
+        return Vec::new();
+    };
+    let Some(pending) = deliverable_change(first) else {
+        return Vec::new();
+    };
+    let unproven = readings.proofs.unproven(&pending, first.spec.role);
+    let worker = facts
+        .machines
+        .iter()
+        .filter(|machine| !machine.is_control_plane() && is_healthy(machine))
+        .filter(|worker| deliverable_change(worker).is_some_and(|its| its.overlaps(&unproven)))
+        .min_by_key(|worker| worker.label());
+    by_machine(worker.map(|worker| {
+        let text = format!(
+            "the reboot activates its pending change. If no machine has booted that change yet, test it on a worker first: ichor machine reboot {}{}",
+            worker.label(),
+            namespace_flag(worker.metadata.namespace.as_deref())
+        );
+        (first.label(), Finding::warning(text))
+    }))
 }
 
 /// Names the machines that a rolling reboot misses, because they have not reported their change yet.

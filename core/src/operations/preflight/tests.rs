@@ -460,6 +460,33 @@ fn the_plan_warns_about_new_settings_of_the_only_etcd() {
 }
 
 #[test]
+fn the_plan_names_a_worker_that_could_boot_the_change_of_a_control_plane_first() {
+    use ichor_crds::MachineRole::{ControlPlane, Worker};
+    for (request, role, of_worker, health, want) in [
+        (upgrade(), ControlPlane, "machine.env", "Healthy", true),
+        (on_a("reboot"), ControlPlane, "machine.env", "Healthy", true),
+        (upgrade(), ControlPlane, "machine.files", "Healthy", false),
+        (upgrade(), ControlPlane, "machine.env", "Unhealthy", false),
+        (upgrade(), Worker, "machine.env", "Healthy", false),
+    ] {
+        let mut case = Case::new(request).with_change("machine.env", "pending");
+        case.facts.machines[0].spec.role = Some(role);
+        let worker = case.facts.machines[1].status.get_or_insert_default();
+        worker.reboot = object(json!({"configHash": "new", "parts": [of_worker]}));
+        worker.health = object(json!({"state": health, "since": "2026-01-01T00:00:00Z"}));
+        let warns = |finding: &Finding| {
+            finding.text.contains("first: ichor machine reboot b") && finding.hold == Hold::Warning
+        };
+        let found = case.in_the_plan();
+        assert_eq!(
+            found.iter().any(warns),
+            want,
+            "{role:?} {of_worker} {health}"
+        );
+    }
+}
+
+#[test]
 fn each_check_names_its_objects_and_what_confirms_it() {
     for (row, (case, want, words)) in cases().into_iter().enumerate() {
         let found = case.in_the_plan();

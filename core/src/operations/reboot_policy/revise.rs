@@ -67,8 +67,10 @@ fn revise(entry: &mut MachineOperationStatus, cluster: &TalosCluster, facts: &Op
         if due.is_none() && may_reboot(cluster, machine) && is_failing_after_boot(machine) {
             return;
         }
-        if due.is_none() {
-            skip(entry, "it needs no reboot any more, or is left alone");
+        if due.is_none() && pending_change_id(machine).is_some() {
+            skip(entry, "it may not reboot now, and its change stays pending");
+        } else if due.is_none() {
+            skip(entry, "it needs no reboot any more");
         } else if is_closed && !is_under_way {
             skip(entry, "the maintenance window has closed");
         } else if is_needed_by_etcd(entry, machine, facts) {

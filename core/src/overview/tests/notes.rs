@@ -28,6 +28,32 @@ fn only_a_storage_without_effect_is_listed() {
 }
 
 #[test]
+fn a_stage_that_no_operation_boots_is_listed_even_after_its_revert() {
+    for (purpose, is_paused, want) in [
+        (json!("Accepted"), false, Some("remove stage")),
+        (json!("Accepted"), true, Some("end the pause")),
+        (json!("Reboot"), true, Some("end the pause")),
+        (json!(null), true, Some("end the pause")),
+        (json!("Reboot"), false, None),
+        (json!("Repair"), true, None),
+    ] {
+        let mut staged = machine("a", "Converged");
+        staged["status"]["staged"] =
+            json!({"configHash": "a", "state": "Saved", "purpose": purpose});
+        if is_paused {
+            set_condition(&mut staged, "Paused", "True", "Paused");
+        }
+        let text = status(&inventory(cluster(), &[staged]));
+        assert_eq!(
+            text.contains("any boot activates it"),
+            want.is_some(),
+            "{text}"
+        );
+        assert!(text.contains(want.unwrap_or_default()), "{text}");
+    }
+}
+
+#[test]
 fn returned_patches_wait_for_the_machine_that_is_down() {
     let after = "2026-12-01T11:00:00Z";
     let before = "2026-12-01T09:00:00Z";

@@ -23,7 +23,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 /// seconds, so the checks of further machines would be in vain.
 const LIVE_CHECKS_MAX: usize = 16;
 
-const STAGING: &str = "Ichor stages the pending change";
+pub(crate) const STAGING: &str = "Ichor stages the pending change";
 
 /// Returns the progress to store until the machine may reboot. `None` means that it may.
 pub(super) fn interim_progress<F>(
