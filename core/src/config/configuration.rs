@@ -9,10 +9,11 @@ use crate::config::assessment::Assessment;
 use crate::config::claims::{Claim, Conflict, claims};
 use crate::config::encryption::lacks_key;
 use crate::config::harmful::{self, Variables};
+use crate::config::install_settings::INSTALL_IMAGE;
 use crate::config::lookup::find;
 use crate::config::risks::Risks;
 use crate::config::tested::{Refusal, Tested, TestedPatches};
-use crate::config::{patch_text, reach, reboot_cause, rotation, sections, tags};
+use crate::config::{patch_text, reach, reboot_cause, rotation, sections, skew, tags};
 use crate::earlier::render::{Rewrite, corrections};
 use crate::last_change::LastChange;
 use ichor_crds::{Install, TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage};
@@ -549,9 +550,13 @@ impl Objects {
         // In maintenance mode, a machine reports the version of its boot medium.
         let running = current.and(self.machine.talos_version());
         let check = harmful::Check::new(&self.cluster.spec, running, &self.patches, variables);
-        let harms = |config: &Config| match current {
-            Some(_) => check.harms(config),
-            None => check.harms_of_first(config),
+        let harms = |config: &Config| {
+            let mut harms = match current {
+                Some(_) => check.harms(config),
+                None => check.harms_of_first(config),
+            };
+            harms.extend(skew::newer_than_api_server(config));
+            harms
         };
         let preexisting: HashSet<_> = current
             .into_iter()
@@ -714,12 +719,6 @@ const INSTALL_DISK: [(&str, &str); 3] = [
 fn install_disk(config: &Config) -> Vec<Option<&Value>> {
     settings(config, &INSTALL_DISK).collect()
 }
-
-/// The settings of the installer image, by the kind of their document.
-pub(super) const INSTALL_IMAGE: [(&str, &str); 2] = [
-    ("v1alpha1", "/machine/install/image"),
-    ("UnattendedInstallConfig", "/installer/image"),
-];
 
 /// Returns the installer image in a configuration.
 pub fn install_image(config: &Config) -> Option<&str> {

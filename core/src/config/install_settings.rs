@@ -1,11 +1,16 @@
 //! Reads the installer image and the kernel arguments that a configuration sets for the next
 //! installation or upgrade.
 
-use super::configuration::INSTALL_IMAGE;
 use crate::common::text::hash;
 use crate::common::version::Minor;
 use ichor_crds::BootImage;
 use serde_json::Value;
+
+/// The settings of the installer image, by the kind of their document.
+pub(super) const INSTALL_IMAGE: [(&str, &str); 2] = [
+    ("v1alpha1", "/machine/install/image"),
+    ("UnattendedInstallConfig", "/installer/image"),
+];
 
 /// The settings of a configuration that affect the installer.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -26,6 +26,7 @@ pub(crate) mod restarts;
 pub mod risks;
 pub mod rotation;
 pub(crate) mod sections;
+mod skew;
 mod static_addresses;
 pub mod subnets;
 pub(crate) mod tags;

@@ -6,7 +6,6 @@
 //! whose patches contain the address are rendered. Host names are compared in
 //! [`crate::machines::patches::hostnames`].
 
-mod skew;
 #[cfg(test)]
 mod tests;
 mod verdict;

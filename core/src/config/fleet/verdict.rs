@@ -1,7 +1,7 @@
 //! Judges a configuration change before it is made, and collects the refusals and warnings for the
 //! user. Only problems that the change adds are refused [old-defects-may-stay].
 
-use super::{Fleet, LazyPatch, claims, skew};
+use super::{Fleet, LazyPatch, claims};
 use crate::MachineExt as _;
 use crate::common::version::Minor;
 use crate::common::warning::{Warning, WarningKind};
@@ -10,6 +10,7 @@ use crate::config::lookup::find;
 use crate::config::patch_text::{
     allowed_by, concealed, contract_of, is_unread, typo_warning, with_file_sources,
 };
+use crate::config::skew;
 use ichor_crds::TalosMachine;
 use ichor_crds::text::bounded;
 use ichor_machineconfig::{

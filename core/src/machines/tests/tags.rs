@@ -244,6 +244,43 @@ fn an_edit_lowers_a_failed_tag_but_not_below_the_previous_one() {
 }
 
 #[test]
+fn a_component_does_not_outrun_the_api_server_whose_patch_is_deleted() {
+    for contract in [OLD_FORMAT, NEW_FORMAT] {
+        for component in [
+            Component::ControllerManager,
+            Component::Scheduler,
+            Component::Proxy,
+        ] {
+            let follower = image(contract, component, "v1.37.0");
+            let mut first = Host::new(contract);
+            let mut all = first.objects(&follower);
+            let mut api_server = all.patches[0].clone();
+            api_server.metadata.name = Some("api-server".to_owned());
+            api_server.spec.patch = image(contract, Component::ApiServer, "v1.37.0");
+            all.patches.push(api_server);
+            let update = all.update(&first.runs, &secrets()).expect("no skew");
+            let mut facts = first.facts("");
+            upkeep(&mut facts).comparison = Comparison::Update(Box::new(update));
+            let plan = sent(&facts);
+            first.runs = Config::parse(plan.configuration.text()).expect("a configuration");
+            first.machine.status = Some(plan.report.status);
+
+            for host in [&first, &Host::new(contract)] {
+                let refusal = host.objects(&follower).update(&host.runs, &secrets());
+                let text = refusal.expect_err("a skew").to_string();
+                assert!(text.starts_with("TalosConfigPatch p "), "{text}");
+                assert!(
+                    text.contains("newer than the API server at v1.36"),
+                    "{text}"
+                );
+            }
+            first.send("");
+            assert_eq!(first.runs, Host::new(contract).runs, "{follower}");
+        }
+    }
+}
+
+#[test]
 fn a_tag_that_is_too_low_is_no_change() {
     for component in Component::ALL {
         let mut host = Host::new(OLD_FORMAT);

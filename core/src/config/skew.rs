@@ -3,6 +3,7 @@
 //! follows.
 
 use crate::common::version::Minor;
+use crate::config::harmful::Harm;
 use crate::config::image::Installer;
 use ichor_machineconfig::{Component, Config, image_version};
 
@@ -78,6 +79,34 @@ fn check_component(
         ),
         is_refused: true,
     })
+}
+
+/// Returns the components of a control plane that are newer than its API server. Admission refuses such a
+/// patch, but not the deletion of another patch that has raised the API server.
+pub(super) fn newer_than_api_server(config: &Config) -> Vec<Harm> {
+    let release_of = |component: Component| component.image(config).and_then(minor_of_image);
+    let Some(api_server) = release_of(Component::ApiServer) else {
+        return Vec::new();
+    };
+    let harm_of = |component: Component| {
+        let release = release_of(component).filter(|release| *release > api_server)?;
+        let name = component.name();
+        Some(Harm {
+            text: format!(
+                "the image of {name} would be at {release}, which is newer than the API server at {api_server}; \
+                 remove this image, and use ichor upgrade kubernetes"
+            ),
+            identity: ("version skew", name.to_owned()),
+        })
+    };
+    [
+        Component::ControllerManager,
+        Component::Scheduler,
+        Component::Proxy,
+    ]
+    .into_iter()
+    .filter_map(harm_of)
+    .collect()
 }
 
 /// Reads the minor release from the tag of an image. The tag may lack the `v`, and a digest may
