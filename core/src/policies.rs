@@ -4,7 +4,9 @@
 
 use crate::cilium::{self, NetworkReading};
 use crate::cluster::add_versions;
-use crate::operations::{defragment_policy, policy, reboot_policy, unfinished_cilium_upgrade};
+use crate::operations::{
+    backoff, defragment_policy, policy, reboot_policy, unfinished_cilium_upgrade,
+};
 use ichor_crds::{
     OperationKind, TalosCluster, TalosClusterStatus, TalosMachine, TalosOperation,
     UpcomingOperation,
@@ -32,8 +34,18 @@ pub struct Facts<'a> {
     /// Whether this process has seen the cluster's creation, or has seen the cluster without an
     /// automatic handover to Cilium. See [`cilium::Facts::is_handover_setting_recent`].
     pub is_handover_setting_recent: bool,
+    /// How long a policy waits after the first operation that has done nothing.
+    pub first_backoff: Duration,
     /// The current time.
     pub now: Timestamp,
+}
+
+impl Facts<'_> {
+    /// Returns for how long an upgrade or a reboot must wait. The other policies cannot loop: there is one
+    /// defragmentation a day, and one installation of Cilium for each edit of the cluster.
+    fn backoff(&self, next: Option<&TalosOperation>) -> Option<Duration> {
+        backoff::remaining_wait(next?, self.operations, self.first_backoff, self.now)
+    }
 }
 
 /// What a policy does now, and what it will do.
@@ -73,9 +85,15 @@ fn upgrade(facts: &Facts<'_>, status: &TalosClusterStatus, refusal: Option<&str>
         refusal.map(|why| format!("the upgrade policy could not start its operation ({why})"));
     if facts.is_usable && refusal.is_none() {
         let decision = policy::decide(facts.cluster, facts.machines, facts.operations);
-        note = decision.note;
-        outcome.start = decision.start;
-        outcome.status.automatic_upgrades = decision.handled;
+        outcome.again = facts.backoff(decision.start.as_ref());
+        if outcome.again.is_some() {
+            let text = "the upgrade policy waits, because its last operation has done nothing";
+            note = Some(text.to_owned());
+        } else {
+            note = decision.note;
+            outcome.start = decision.start;
+            outcome.status.automatic_upgrades = decision.handled;
+        }
         outcome.status.upcoming.extend(decision.upcoming);
     }
     add_versions(
@@ -96,8 +114,11 @@ fn reboot(facts: &Facts<'_>, status: &TalosClusterStatus, refusal: Option<&str>)
         return outcome;
     }
     let decision = reboot_policy::decide(facts.cluster, facts.complete_machines, facts.operations);
-    *automatic_reboot = decision.record;
-    outcome.start = decision.start;
+    outcome.again = facts.backoff(decision.start.as_ref());
+    if outcome.again.is_none() {
+        *automatic_reboot = decision.record;
+        outcome.start = decision.start;
+    }
     outcome
 }
 

@@ -5,6 +5,7 @@
 //! each, and [`conclude()`] turns their progress into one status. The shutdown of a cluster has its own state machine (`shutdown`).
 
 pub mod acting;
+pub(crate) mod backoff;
 mod batch;
 pub mod beside;
 pub mod blocked;

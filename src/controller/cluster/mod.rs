@@ -272,6 +272,7 @@ impl ClusterReconciler {
                 .as_deref()
                 .map(|it| it.as_ref().map_err(String::as_str)),
             is_handover_setting_recent: self.is_handover_setting_recent(&cluster),
+            first_backoff: self.services.recheck,
             now,
         };
         let mut again = Box::pin(self.follow_policies(&facts, &mut status, read_at)).await?;
