@@ -19,7 +19,7 @@ use crate::talos::membership::{
     has_joined, health, is_in_maintenance, is_ready, is_running, ready,
 };
 use crate::{HasConditions as _, MachineExt as _};
-use ichor_crds::conditions::operation::STEP_FAILED;
+use ichor_crds::conditions::operation::{FINDING_UNCONFIRMED, STEP_FAILED};
 use ichor_crds::conditions::{
     AWAITING_POD_NETWORK, CHANGE_FAILED, ETCD_HAS_LEADER, HEALTHY, LOCKED_OUT, NEEDS_REBOOT,
     POWERED_OFF, READY, STALLED, VERSIONS_DIFFER, WAITING, health::UNHEALTHY, machine as reason,
@@ -56,9 +56,11 @@ const IN_PROGRESS_REASONS: [&str; 12] = [
 ];
 /// The reasons of `Ready` that need a decision by a person. Any other reason for which a machine is
 /// stalled is a fault.
-const DECISION_REASONS: [&str; 10] = [
+const DECISION_REASONS: [&str; 12] = [
+    FINDING_UNCONFIRMED,
     reason::AWAITING_ACCEPTANCE,
     reason::CHANGE_UNDONE,
+    reason::DRAIN_BLOCKED,
     reason::EXISTING_CLUSTER,
     reason::HEALTH_CHECK_FAILED,
     reason::INSTALL_TIME_ONLY_CHANGE,

@@ -104,7 +104,8 @@ fn a_fault_is_never_shown_as_progress() {
         ("Unhealthy", Broken),
         ("RenderFailed", Broken),
         ("DryRunFailed", Broken),
-        ("DrainBlocked", Broken),
+        ("DrainBlocked", Waiting),
+        ("FindingUnconfirmed", Waiting),
         ("IdentityMismatch", Broken),
         ("OfALaterRelease", Broken),
     ] {
