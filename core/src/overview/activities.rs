@@ -49,6 +49,8 @@ pub struct Activities {
     pub(super) passes_pause: BTreeSet<String>,
     /// The names of the machines without which a failed operation would fail again.
     pub(super) needed_for_resume: Vec<String>,
+    /// The names of the machines that a person's operation has rebooted, and has not seen healthy again.
+    pub(super) awaits_recovery: Vec<String>,
     /// The tool that applies the operation from Git.
     pub(super) tool: Option<&'static Tool>,
     /// The kind and the version of an unfinished upgrade of Talos or Kubernetes on all machines.
@@ -149,7 +151,17 @@ impl Activities {
                 | Request::TalosUpgrade(_)
                 | Request::Node(NodeAction::Reboot, _)
         );
-        if reboots && !is_over(operation) && !is_policy_reboot(operation) {
+        let is_open_reboot = reboots && !is_over(operation) && !is_policy_reboot(operation);
+        let awaits_recovery = entries
+            .iter()
+            .filter(|entry| {
+                is_open_reboot && entry.phase == InProgress && Step::Reboot.was_requested(entry)
+            })
+            .map(|entry| entry.name.clone())
+            .collect();
+        let needs_resume =
+            operation.spec.paused == Some(true) || operation.failure_reason().is_some();
+        if is_open_reboot && !needs_resume {
             let message = format!("Operation {} will reboot it", operation.name_any());
             let reboot = Activity::WillReboot { message };
             let unfinished = entries
@@ -170,6 +182,7 @@ impl Activities {
         Self {
             machines,
             planned,
+            awaits_recovery,
             restarts_kubernetes: matches!(
                 request,
                 Request::KubernetesUpgrade(_) | Request::CaRotation(_)

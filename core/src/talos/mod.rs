@@ -7,6 +7,7 @@
 pub(crate) mod address;
 pub mod calls;
 pub mod controllers;
+pub mod crash_loop;
 pub mod disks;
 pub mod effect;
 pub(crate) mod halt;

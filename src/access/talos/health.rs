@@ -12,6 +12,7 @@ use ichor_core::cluster::nodes::Capacity;
 use ichor_core::common::text::{field, listed};
 use ichor_core::config::links::Links;
 use ichor_core::machines::Servers;
+use ichor_core::talos::crash_loop::Exits;
 use ichor_core::talos::health::{ApiServer, Etcd, Health, Node};
 use ichor_core::talos::readyz::{Probe, Question};
 use ichor_crds::{MachineRole, TalosMachine};
@@ -66,7 +67,9 @@ impl Machine {
                 match Box::pin(self.connection.api_server(node, clock::now())).await? {
                     ichor_talos::ApiServer::Ready => ApiServer::Ready,
                     ichor_talos::ApiServer::Unknown => ApiServer::Unknown,
-                    ichor_talos::ApiServer::NotReady => ApiServer::NotReady,
+                    ichor_talos::ApiServer::NotReady | ichor_talos::ApiServer::Exiting => {
+                        ApiServer::NotReady
+                    }
                     ichor_talos::ApiServer::ImageNotPulled => ApiServer::ImageNotPulled,
                     ichor_talos::ApiServer::Outdated => ApiServer::Outdated,
                 };
@@ -110,6 +113,36 @@ impl Machines {
         Box::pin(self.kubernetes.probe_readyz(cluster, question))
             .await
             .problem()
+    }
+
+    /// Reads what keeps exiting on a machine. What cannot be read is left out, so the wait for the machine
+    /// goes on.
+    pub async fn exits(
+        &self,
+        cluster: &Managed,
+        stored: &TalosMachine,
+        machine: &Machine,
+    ) -> Exits {
+        let connection = &machine.connection;
+        let services = connection.service_states().await.unwrap_or_default();
+        let node = machine.description.node_name.as_deref().unwrap_or_default();
+        // Without an API server, Talos may get no status from the kubelet. It may also lack one for
+        // other reasons, so the API server is asked, too.
+        let is_suspect = matches!(
+            Box::pin(connection.api_server(node, clock::now())).await,
+            Ok(ichor_talos::ApiServer::Exiting | ichor_talos::ApiServer::Unknown)
+        );
+        Exits {
+            services: services
+                .into_iter()
+                .map(|service| (service.id, service.exiting_for))
+                .collect(),
+            has_api_server: is_suspect
+                && self
+                    .api_server_problem(cluster, stored, connection.address())
+                    .await
+                    .is_some(),
+        }
     }
 
     /// Reads the time of a kubelet's last heartbeat. The request goes to the cluster's endpoint,

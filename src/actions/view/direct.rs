@@ -37,6 +37,7 @@ pub async fn direct_view(connection: Connection, namespace: &str) -> Result<View
         let state = match api_server {
             Ok(ApiServer::Ready) => "its container runs",
             Ok(ApiServer::NotReady) => "not ready",
+            Ok(ApiServer::Exiting) => "keeps exiting",
             Ok(ApiServer::ImageNotPulled) => "its image cannot be pulled",
             Ok(ApiServer::Outdated) => "has yet to restart with its new settings",
             Ok(ApiServer::Unknown) | Err(_) => {

@@ -57,6 +57,9 @@ pub enum ApiServer {
     NotReady,
     /// The kubelet cannot pull the image of the API server.
     ImageNotPulled,
+    /// The API server keeps exiting, minutes after Talos has defined it. Before that, it may only have
+    /// waited for etcd.
+    Exiting,
     /// The API server still runs with earlier settings, and the kubelet is about to replace it.
     Outdated,
     /// The API server is ready with the current settings.
@@ -194,6 +197,11 @@ fn api_server_state(
     {
         return Some(ApiServer::ImageNotPulled);
     }
+    if is_late
+        && container.is_some_and(|container| container.state.waiting.reason == "CrashLoopBackOff")
+    {
+        return Some(ApiServer::Exiting);
+    }
     let Some(container) = container.filter(|container| container.ready) else {
         return Some(ApiServer::NotReady);
     };
@@ -234,7 +242,12 @@ mod tests {
             ),
             ("1", Some(runs(true, 29)), ready, ready),
             ("2", Some(runs(false, 31)), not_ready, not_ready),
-            ("2", Some(crashes.to_owned()), not_ready, not_ready),
+            (
+                "2",
+                Some(crashes.to_owned()),
+                not_ready,
+                Some(ApiServer::Exiting),
+            ),
             ("2", Some("phase: Pending".to_owned()), not_ready, not_ready),
             ("2", waits("ErrImagePull"), not_pulled, not_pulled),
             ("2", waits("ImagePullBackOff"), not_pulled, not_pulled),

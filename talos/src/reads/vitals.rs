@@ -7,6 +7,7 @@ use crate::error::TalosError;
 use crate::proto::{machine, specs};
 use crate::resource::Type;
 use jiff::Timestamp;
+use std::time::Duration;
 
 const DIAGNOSTICS: Type = Type {
     namespace: "runtime",
@@ -47,6 +48,9 @@ pub struct ServiceState {
     pub event: String,
     /// The time of the last event.
     pub changed_at: Option<Timestamp>,
+    /// For how long the service has kept exiting without passing a health check. Zero unless it waits for
+    /// its restart.
+    pub exiting_for: Duration,
 }
 
 /// A mounted file system.
@@ -100,10 +104,9 @@ impl Connection {
     /// have failed.
     pub async fn service_states(&self) -> Result<Vec<ServiceState>, TalosError> {
         let state = |service: machine::ServiceInfo| {
-            let event = service
-                .events
-                .and_then(|mut history| history.events.pop())
-                .unwrap_or_default();
+            let mut events = service.events.unwrap_or_default().events;
+            let exiting_for = exiting_for(&events);
+            let event = events.pop().unwrap_or_default();
             ServiceState {
                 id: service.id,
                 state: service.state,
@@ -113,6 +116,7 @@ impl Connection {
                     .map(|health| health.healthy),
                 event: event.msg,
                 changed_at: event.ts.and_then(|timestamp| known_time(timestamp.seconds)),
+                exiting_for,
             }
         };
         Ok(self.service_list().await?.into_iter().map(state).collect())
@@ -173,9 +177,27 @@ fn exits(events: &[machine::ServiceEvent]) -> Vec<Timestamp> {
         .unwrap_or_default();
     since_start
         .iter()
-        .filter(|event| event.state == "Waiting" && event.msg.contains("going to restart"))
+        .filter(|event| is_exit(event))
         .filter_map(|event| known_time(event.ts?.seconds))
         .collect()
+}
+
+fn is_exit(event: &machine::ServiceEvent) -> bool {
+    event.state == "Waiting" && event.msg.contains("going to restart")
+}
+
+/// Returns the time between the first and the last exit since the service has last passed a health check.
+fn exiting_for(events: &[machine::ServiceEvent]) -> Duration {
+    let since_healthy = events
+        .rsplit(|event| event.msg == "Health check successful")
+        .next()
+        .unwrap_or_default();
+    match exits(since_healthy).as_slice() {
+        [first, .., last] if events.last().is_some_and(is_exit) => {
+            first.duration_until(*last).unsigned_abs()
+        }
+        _ => Duration::ZERO,
+    }
 }
 
 /// Converts seconds since the Unix epoch. Zero and negative values count as unknown.
@@ -192,19 +214,23 @@ mod tests {
 
     #[test]
     fn only_the_exits_since_the_last_start_of_a_service_count() {
-        // Each letter is an event, one second after the last.
-        for (letters, want) in [
-            ("", vec![]),
-            ("wprh", vec![]),
-            ("wprkrhrer", vec![4, 8]),
-            ("krkr", vec![1, 3]),
-            ("prkrkwpr", vec![]),
-            ("prkwprk", vec![7]),
+        // Columns: events, one second apart; the times of the exits; for how long it keeps exiting.
+        for (letters, want, seconds_exiting) in [
+            ("", vec![], 0),
+            ("wprh", vec![], 0),
+            ("wprkrhrer", vec![4, 8], 0),
+            ("krkr", vec![1, 3], 0),
+            ("prkrkwpr", vec![], 0),
+            ("prkwprk", vec![7], 0),
+            ("pskshkse", vec![3, 6, 8], 5),
+            ("psksrksk", vec![3, 6, 8], 2),
+            ("psksks", vec![3, 5], 0),
         ] {
             let event = |(letter, seconds)| {
                 let (state, message) = match letter {
                     'w' => ("Waiting", "Waiting for time sync"),
                     'p' => ("Preparing", "Running pre state"),
+                    's' => ("Running", "Started task"),
                     'r' => ("Running", "Health check successful"),
                     'h' => ("Running", "Health check failed: connection refused"),
                     'k' => ("Waiting", "Error running a, going to restart forever: 137"),
@@ -223,6 +249,7 @@ mod tests {
                 .map(Timestamp::as_second)
                 .collect();
             assert_eq!(seconds, want, "{letters}");
+            assert_eq!(exiting_for(&events).as_secs(), seconds_exiting, "{letters}");
         }
     }
 }

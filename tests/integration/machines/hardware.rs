@@ -222,8 +222,8 @@ async fn a_worker_loses_its_extension_only_if_a_script_names_it(
 
     let flag = "--accept removeFromImage=zfs";
     let held = approve(keeps, "--accept removeFromImage=iscsi-tools").await?;
-    let loss = "lacks extensions that the machine has booted: zfs.";
-    check_output(&held, 3, &[loss, "nothing was changed", flag])?;
+    let warning = "lacks extensions that the machine has booted: zfs.";
+    check_output(&held, 3, &[warning, "nothing was changed", flag])?;
     let mut lines = held.out.lines().map(str::trim);
     let advice = lines.find(|line| line.starts_with("kubectl patch"));
     let path = plugins(&kubectl)?;
@@ -234,7 +234,7 @@ async fn a_worker_loses_its_extension_only_if_a_script_names_it(
         .await?;
     ensure!(patched.ok, "{patched:?}");
     check_output(&approve(keeps, "").await?, 0, &["approved"])?;
-    check_output(&approve(loses, flag).await?, 0, &[loss, "approved"])?;
+    check_output(&approve(loses, flag).await?, 0, &[warning, "approved"])?;
 
     cluster.joined().await?;
     for (node, schematic) in [(keeps, own.as_str()), (loses, shared)] {

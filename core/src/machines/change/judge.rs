@@ -281,7 +281,8 @@ fn find_failure(
         Trial::Failed | Trial::Passed => {
             let recorded_at = change.recorded_at.unwrap_or(seen.now);
             let has_lasted = seen.time_since(seen.unhealthy_since.max(recorded_at)) >= settle;
-            (has_lasted || is_powered_off_sick(change, seen)) && !is_return_awaited(last, seen)
+            let may_recover = is_return_awaited(last, seen) && !seen.is_unusable;
+            (has_lasted || is_powered_off_sick(change, seen)) && !may_recover
         }
     };
     if earlier.is_none() && !(is_overdue && is_blamed(last, seen)) {

@@ -34,6 +34,8 @@ pub(super) struct Observation<'a> {
     pub(super) is_stopping: bool,
     /// Whether a failed controller has yet to run with the machine's current configuration.
     pub(super) awaits_controller: bool,
+    /// Whether a controller of Talos cannot use the machine's configuration.
+    pub(super) is_unusable: bool,
     /// Whether the machine has not responded since Ichor has powered it off.
     pub(super) is_left_off: bool,
     /// When the power-off began that has ended the machine's last boot.
@@ -121,6 +123,7 @@ impl<'a> Observation<'a> {
             awaited,
             is_stopping: facts.requests.is_awaited && facts.requests.was_told_to_stop,
             awaits_controller: defects::usability(facts) == defects::Usability::Undecided,
+            is_unusable: defects::usability(facts) == defects::Usability::Unusable,
             is_left_off,
             power_off_began_at: facts.requests.power_off_began_at,
             compared,

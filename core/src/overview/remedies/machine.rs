@@ -1,5 +1,6 @@
 //! The next steps for a machine.
 
+use super::operation::cancel_by_name;
 use super::wording::{in_git, not_known_step, unreported};
 use crate::operations::Class;
 use crate::operations::steps::{ADVICE_IF_MACHINE_STAYS_DOWN, ADVICE_IF_TALOS_HANGS};
@@ -151,11 +152,7 @@ impl Inventory {
                 self.unless_blocked(cluster, Class::Rollout, reboot.opens(Dialog::Reboot))
             }
             reason::UNHEALTHY if machine.awaits_repair_by_reboot => {
-                let reboot = Step::ichor("To reboot", format!("machine reboot {words}"));
-                return vec![
-                    Step::say("Its change takes effect only when you reboot it"),
-                    self.unless_blocked(cluster, Class::Direct, reboot),
-                ];
+                return self.repair_by_reboot_row(name, cluster);
             }
             reason::NODE_DRIFTED | reason::INSTALL_TIME_ONLY_CHANGE | reason::APPLY_FAILED => {
                 Step::ichor("To see the change", format!("config diff {words}"))
@@ -180,6 +177,29 @@ impl Inventory {
             _ => return Vec::new(),
         };
         vec![step]
+    }
+
+    /// Returns the steps for a machine that only another reboot repairs. The operation of its last reboot
+    /// may still wait for it, and would never end.
+    fn repair_by_reboot_row(&self, name: &str, cluster: &str) -> Vec<Step> {
+        let why = Step::say("Its change takes effect only when you reboot it");
+        let words = self.machine_arguments(name);
+        let reboot = Step::ichor("To reboot", format!("machine reboot {words}"));
+        if let Some(operation) = self.blocking_operation(cluster, Class::Direct)
+            && let Some(activities) = self.activities.get(operation)
+            && activities
+                .awaits_recovery
+                .iter()
+                .any(|awaited| awaited == name)
+        {
+            let text = "First end the operation that waits for it";
+            return vec![
+                why,
+                cancel_by_name(text, operation, activities.tool),
+                reboot,
+            ];
+        }
+        vec![why, self.unless_blocked(cluster, Class::Direct, reboot)]
     }
 
     /// Whether a control plane has a staged change, and another member of etcd does not work. A reboot

@@ -147,6 +147,9 @@ fn no_reboot_is_advised_while_an_operation_does_it_or_would_refuse_it() {
         "To reboot: ichor cluster reboot prod --required"
     );
     let waits = "Another operation must end first. To see it: ichor operation show x";
+    let paused = json!({"kind": "reboot", "rollingReboot": {}, "paused": true});
+    let mut failed = entry("a", "Pending", "");
+    failed["failureReason"] = "why".into();
     for (spec, progress, level, want) in [
         (&rolling, Value::Null, Level::InProgress, ""),
         (&rolling, entry("a", "Pending", ""), Level::InProgress, ""),
@@ -170,6 +173,8 @@ fn no_reboot_is_advised_while_an_operation_does_it_or_would_refuse_it() {
             waits,
         ),
         (&rolling, entry("b", "Pending", ""), Level::Waiting, waits),
+        (&paused, entry("a", "Pending", ""), Level::Waiting, waits),
+        (&rolling, failed, Level::Waiting, waits),
         (
             &json!({"kind": "etcdDefragment"}),
             Value::Null,
@@ -185,6 +190,37 @@ fn no_reboot_is_advised_while_an_operation_does_it_or_would_refuse_it() {
             (level, want),
             "{progress}"
         );
+    }
+}
+
+#[test]
+fn a_machine_that_only_a_reboot_repairs_gets_steps_that_are_admitted() {
+    let sick = with(
+        machine("a", "RebootRequired"),
+        &[
+            condition("NeedsReboot", "True", "NeedsReboot", ""),
+            condition("Healthy", "False", "Unhealthy", "etcd is not running"),
+        ],
+    );
+    let rolling = json!({"kind": "reboot", "rollingReboot": {}});
+    let single = json!({"kind": "reboot", "node": {"name": "a", "machine": "a"}});
+    let entries = json!([{"name": "a", "phase": "InProgress", "bootID": "boot-0", "recordedRequest": "Reboot"}]);
+    let waiting = json!({"phase": "InProgress", "machines": entries});
+    let failed = json!({"phase": "Paused", "failureReason": "why", "machines": entries});
+    for (spec, progress, needs_cancellation) in [
+        (&rolling, &failed, false),
+        (&rolling, &waiting, true),
+        (&single, &failed, true),
+    ] {
+        let mut all = inventory(cluster(), std::slice::from_ref(&sick));
+        add_operation(&mut all, spec.clone(), progress);
+        let steps = sentences(&all.machine_steps("a", now()), "ichor-system");
+        assert!(
+            steps.ends_with("machine reboot a --cluster prod"),
+            "{steps}"
+        );
+        let cancels = steps.contains("ichor operation cancel x");
+        assert_eq!(cancels, needs_cancellation, "{steps}");
     }
 }
 

@@ -14,6 +14,7 @@ use ichor_core::operations::steps::{
     Components, Connection, Contact, Presence, Report, StepError, Task,
 };
 use ichor_core::talos::calls::Cause;
+use ichor_core::talos::crash_loop::Exits;
 use ichor_crds::{BootImage, MachineRole, TalosCluster, TalosMachine};
 use kube::ResourceExt as _;
 use serde_json::Value;
@@ -129,6 +130,14 @@ impl Connection<Fresh> for Visit<'_> {
                 .await)
         })
         .await
+    }
+
+    async fn exits(&self) -> Result<Exits, StepError> {
+        let read = self
+            .machines
+            .exits(&self.cluster, &self.stored, &self.machine);
+        self.within_deadline(async { Ok(Box::pin(read).await) })
+            .await
     }
 
     async fn etcd(&self) -> Result<Option<Etcd>, StepError> {

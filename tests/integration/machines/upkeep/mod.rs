@@ -5,6 +5,7 @@ mod advice;
 mod claims;
 mod conflicts;
 mod contract;
+mod crash_loop;
 mod endpoint;
 mod follow;
 mod gate;

@@ -104,11 +104,10 @@ async fn a_power_cut_and_a_shutdown_boot_no_machine_into_a_pending_change() -> R
     let reboot = cluster.request(required_reboots()).await?;
     cluster.wait_for_message(worker, KUBELET).await?;
     ensure_eq!(cluster.calls("Reboot"), [0, 0, 0, 1]);
-    // The change gets its verdict when no operation expects the worker to recover.
-    reboot.cancel().await?;
     cluster
         .condition_says(worker, CHANGE_FAILED, KUBELET)
         .await?;
+    reboot.cancel().await?;
     Box::pin(a_held_change_is_left_out(&cluster, control_planes)).await?;
     cluster.cut_power().await?;
     check_spared(control_planes)?;

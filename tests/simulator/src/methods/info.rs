@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tonic::Status;
 
 use super::data;
-use crate::node::Node;
+use crate::node::{Node, State};
 use crate::proto::machine as pb;
 use crate::resources::services;
 use crate::serve::{Reply, Request};
@@ -119,6 +119,7 @@ const ZERO_TIME: prost_types::Timestamp = prost_types::Timestamp {
 fn service_list(node: &Node) -> Reply {
     let seconds = node.read(|state| state.boot_time);
     let boot = prost_types::Timestamp { seconds, nanos: 0 };
+    let now = node.read(State::timestamp);
     let services = services(node)
         .into_iter()
         .map(|service| {
@@ -132,6 +133,12 @@ fn service_list(node: &Node) -> Reply {
                 events: earlier_events(node, service.id)
                     .into_iter()
                     .chain([event(service.state, service.message, when)])
+                    // Talos has an event for each exit. Only the first and the last one are listed here.
+                    .chain(
+                        service
+                            .keeps_exiting()
+                            .then(|| event(service.state, service.message, now)),
+                    )
                     .collect(),
             }),
             health: Some(pb::ServiceHealth {

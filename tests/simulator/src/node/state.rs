@@ -16,7 +16,7 @@ use super::images::Images;
 use super::logs::Logs;
 use super::slots::Slots;
 use super::volumes::UserPartition;
-use crate::config::{MachineConfig, Partial};
+use crate::config::{Kubernetes, MachineConfig, Partial};
 use crate::data::Upload;
 use crate::pki::{Algorithm, Authority};
 use crate::proto::machine::BootstrapRequest;
@@ -403,11 +403,20 @@ impl State {
 
     /// Returns whether the process of the kubelet has started.
     pub fn runs_kubelet(&self) -> bool {
+        self.starts_kubelet() && !self.kubelet_crashes()
+    }
+
+    /// Returns whether the kubelet exits at each start, as with a flag that it does not know.
+    pub fn kubelet_crashes(&self) -> bool {
         let settings = self.kubelet_settings();
-        let starts = settings.is_some_and(|kubelet| {
-            kubelet.has_kubelet_image() && kubelet.kubelet_flags["no-such-flag"].is_null()
-        });
-        self.runtime && self.kubelet_from <= Instant::now() && starts
+        self.starts_kubelet()
+            && settings.is_some_and(|kubelet| !kubelet.kubelet_flags["no-such-flag"].is_null())
+    }
+
+    fn starts_kubelet(&self) -> bool {
+        let settings = self.kubelet_settings();
+        let has_image = settings.is_some_and(Kubernetes::has_kubelet_image);
+        self.runtime && self.kubelet_from <= Instant::now() && has_image
     }
 
     /// Returns the time of the last restart of a service on this boot.

@@ -303,8 +303,12 @@ impl Service {
         }
     }
 
-    fn crashing(id: &'static str) -> Self {
-        let message = "Error running Containerd(etcd), going to restart until it succeeds";
+    /// Returns whether Talos restarts it again and again.
+    pub fn keeps_exiting(&self) -> bool {
+        self.message.contains("going to restart")
+    }
+
+    fn crashing(id: &'static str, message: &'static str) -> Self {
         Self {
             state: "Waiting",
             message,
@@ -363,7 +367,10 @@ pub fn services(node: &Node) -> Vec<Service> {
             (true, false) => Service::running("etcd"),
             (true, true) => Service::unhealthy("etcd"),
             (false, _) if node.read(State::lacks_etcd_address) => Service::waiting("etcd"),
-            (false, _) if etcd_crashes(node) => Service::crashing("etcd"),
+            (false, _) if etcd_crashes(node) => Service::crashing(
+                "etcd",
+                "Error running Containerd(etcd), going to restart until it succeeds",
+            ),
             (false, _) => match node.read(|state| state.etcd_failure) {
                 Some(message) => Service::failed("etcd", message),
                 None => Service::preparing("etcd"),
@@ -392,6 +399,11 @@ pub fn services(node: &Node) -> Vec<Service> {
             }
         } else if node.read(State::runs_kubelet) {
             Service::running("kubelet")
+        } else if node.read(State::kubelet_crashes) {
+            Service::crashing(
+                "kubelet",
+                "Error running Containerd(kubelet), going to restart forever",
+            )
         } else {
             Service::preparing("kubelet")
         });

@@ -58,6 +58,9 @@ pub(in crate::operations::steps) enum Evidence {
     /// The machine is on a new boot, but is still starting. The text says why it is not healthy
     /// yet.
     Booting(String),
+    /// The machine is on a new boot, on which it will not become healthy. The text names what keeps
+    /// exiting.
+    CrashLoop(String),
     /// Something responds at the machine's address, but its identity or a certificate is wrong. The
     /// text includes the remedy.
     Unusable(String),
@@ -135,7 +138,21 @@ impl CallingStep for Reboot {
             return Ok(Evidence::NotBack(presence));
         };
         let problem = match reader.connect(task).await? {
-            Contact::Made(connection) => connection.health_problem().await?,
+            Contact::Made(connection) => {
+                let problem = connection.health_problem().await?;
+                // A reboot need not heal a machine, so a boot that has ended with an old fault is no failure.
+                let is_awaited = stage != Stage::Running || task.entry.was_healthy == Some(true);
+                if problem.is_some()
+                    && is_awaited
+                    && let Some(why) = connection
+                        .exits()
+                        .await?
+                        .crash_loop(&task.machine, task.limits.settle)
+                {
+                    return Ok(Evidence::CrashLoop(why));
+                }
+                problem
+            }
             Contact::Failed(failure) => Some(failure.message),
         };
         if stage == Stage::Running {
@@ -148,7 +165,10 @@ impl CallingStep for Reboot {
     }
 
     fn is_on_new_boot(evidence: &Evidence) -> bool {
-        matches!(evidence, Evidence::Back { .. } | Evidence::Booting(_))
+        matches!(
+            evidence,
+            Evidence::Back { .. } | Evidence::Booting(_) | Evidence::CrashLoop(_)
+        )
     }
 
     fn judge<F>(&self, task: &Task, evidence: Evidence) -> Result<Progress<F>, StepError> {
@@ -158,6 +178,12 @@ impl CallingStep for Reboot {
             } => return await_health(task, &problem),
             Evidence::Back { problem: None } => return Ok(finish_when_settled(task)),
             Evidence::Booting(why) => return await_boot(task, &why),
+            // The failure also ends the time for which the machine's change gets no verdict.
+            Evidence::CrashLoop(why) => {
+                return Err(StepError::Fail(format!(
+                    "the machine has rebooted, but {why}"
+                )));
+            }
             // Keep waiting: a machine that is starting may not have reached its time server yet,
             // and a wrong clock makes valid certificates fail.
             Evidence::Unusable(why) if task.waited < task.limits.overdue => {

@@ -8,6 +8,7 @@ use crate::operations::steps::{
 };
 use crate::operations::tests::{LIMITS, at};
 use crate::talos::calls::{Cause, ReadFailure, Stage};
+use crate::talos::crash_loop::Exits;
 use ichor_crds::VolumeCheck;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::{Value, json};
@@ -404,6 +405,42 @@ fn a_boot_that_is_not_healthy_may_take_pods_and_its_failure_says_why() {
         why.starts_with("fails") && why.ends_with("ext-agent waits"),
         "{why}"
     );
+}
+
+#[test]
+fn a_boot_fails_as_soon_as_a_required_service_has_kept_exiting() {
+    let service = |name: &str, duration| Exits {
+        services: vec![(name.to_owned(), duration)],
+        has_api_server: false,
+    };
+    let api_server = Exits {
+        has_api_server: true,
+        ..Exits::default()
+    };
+    let (booting, settle) = (Stage::Booting, LIMITS.settle);
+    for (exits, stage, was_healthy, want) in [
+        (service("etcd", settle), booting, true, "logs worker-7 etcd"),
+        (service("etcd", settle), booting, false, "etcd keeps"),
+        (service("kubelet", settle), booting, true, "kubelet keeps"),
+        (service("cri", settle), booting, true, "cri keeps"),
+        (service("containerd", settle), booting, true, "containerd"),
+        (api_server.clone(), Stage::Running, true, "API server does"),
+        (api_server, Stage::Running, false, ""),
+        (service("etcd", settle / 2), booting, true, ""),
+        (service("ext-nut", settle), booting, true, ""),
+        (Exits::default(), booting, true, ""),
+    ] {
+        let mut task = recorded(Step::Reboot, "Reboot", SOON);
+        task.entry.was_healthy = Some(was_healthy);
+        let fake = Fake {
+            presence: running("boot-2", stage),
+            exits,
+            ..sick()
+        };
+        let text = outcome(&made(&task, &fake));
+        assert_eq!(text.starts_with("fails"), !want.is_empty(), "{text}");
+        assert!(text.contains(want), "{text}");
+    }
 }
 
 /// [trial-before-stop]

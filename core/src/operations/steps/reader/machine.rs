@@ -7,6 +7,7 @@ use crate::config::configuration::Rendered;
 use crate::config::install_settings::InstallSettings;
 use crate::operations::steps::error::StepError;
 use crate::talos::calls::ReadFailure;
+use crate::talos::crash_loop::Exits;
 use async_trait::async_trait;
 use ichor_crds::{BootImage, TalosCluster};
 use ichor_machineconfig::Component;
@@ -52,6 +53,9 @@ pub trait Connection<F>: Send + Sync {
 
     /// Runs the health check, and returns why the machine does not pass it [one-health-check].
     async fn health_problem(&self) -> Result<Option<String>, StepError>;
+
+    /// Reads what keeps exiting on the machine. The result is empty if Talos does not say.
+    async fn exits(&self) -> Result<Exits, StepError>;
 
     /// Reads the members of etcd; `None` for a worker.
     async fn etcd(&self) -> Result<Option<Etcd>, StepError>;

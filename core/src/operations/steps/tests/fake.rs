@@ -17,6 +17,7 @@ use crate::operations::steps::{
 };
 use crate::operations::tests::{at, snapshot};
 use crate::talos::calls::{Cause, ReadFailure, Stage};
+use crate::talos::crash_loop::Exits;
 use async_trait::async_trait;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -45,6 +46,7 @@ pub(crate) struct Fake<F> {
     pub failure: Option<ReadFailure>,
     pub report: Report,
     pub problem: Option<String>,
+    pub exits: Exits,
     pub etcd: Option<Etcd>,
     pub databases: Members,
     pub components: Components,
@@ -120,6 +122,7 @@ impl<F> Fake<F> {
                 is_control_plane: false,
             },
             problem: None,
+            exits: Exits::default(),
             etcd: None,
             databases: Members::default(),
             components: Components {
@@ -314,6 +317,10 @@ impl<F: Proof + Sync + Clone> Connection<F> for &Fake<F> {
 
     async fn health_problem(&self) -> Result<Option<String>, StepError> {
         Ok(self.problem.clone())
+    }
+
+    async fn exits(&self) -> Result<Exits, StepError> {
+        Ok(self.exits.clone())
     }
 
     async fn etcd(&self) -> Result<Option<Etcd>, StepError> {
