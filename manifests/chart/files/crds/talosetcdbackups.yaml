@@ -109,7 +109,8 @@ spec:
                       pathStyle:
                         description: >-
                           Puts the bucket name into the path of URLs instead of the host name. Many
-                          services other than Amazon S3 require this.
+                          services other than Amazon S3 require this. It is the default for a name with a dot
+                          over HTTPS.
                         type: boolean
                       prefix:
                         description: >-

@@ -951,6 +951,10 @@ spec:
                   version appears here only after the machine has stayed healthy with it.
                 maxLength: 64
                 type: string
+              lastHealthyBootID:
+                description: "While the machine is not healthy: ID of the boot on which it last was."
+                maxLength: 64
+                type: string
               maintenanceFingerprint:
                 description: Current fingerprint of the machine's certificate in maintenance mode.
                 maxLength: 64
@@ -1109,6 +1113,54 @@ spec:
                   unexpectedly. On other machines, Ichor then treats the change as one that requires a reboot.
                 maxLength: 128
                 type: string
+              restarts:
+                description: >-
+                  Restarts of the machine and of its kubelet that Ichor has not caused. An
+                  upgrade of Talos clears them.
+                properties:
+                  boots:
+                    description: Boots that no operation explains. The series ends after six hours without one.
+                    properties:
+                      count:
+                        description: Number of restarts that Ichor has seen. It reports three or more.
+                        format: int32
+                        type: integer
+                      lastAt:
+                        description: Time of the last restart.
+                        format: date-time
+                        type: string
+                      since:
+                        description: Time of the first restart.
+                        format: date-time
+                        type: string
+                    required:
+                    - count
+                    - lastAt
+                    - since
+                    type: object
+                  kubelet:
+                    description: >-
+                      Exits of the kubelet, recorded from the third one on, and updated every five
+                      minutes. The series ends after ten minutes without one.
+                    properties:
+                      count:
+                        description: Number of restarts that Ichor has seen. It reports three or more.
+                        format: int32
+                        type: integer
+                      lastAt:
+                        description: Time of the last restart.
+                        format: date-time
+                        type: string
+                      since:
+                        description: Time of the first restart.
+                        format: date-time
+                        type: string
+                    required:
+                    - count
+                    - lastAt
+                    - since
+                    type: object
+                type: object
               runningImage:
                 description: Image that the configured machine runs.
                 properties:

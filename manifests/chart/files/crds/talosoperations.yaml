@@ -1103,6 +1103,28 @@ spec:
                 maxItems: 2048
                 type: array
                 x-kubernetes-list-type: atomic
+              missedWindow:
+                description: >-
+                  Wait that has used up the last maintenance window. Ichor removes this field
+                  when the operation begins its next machine.
+                properties:
+                  cause:
+                    description: Cause of the wait, as in status.wait.cause.
+                    maxLength: 64
+                    type: string
+                  closedAt:
+                    description: Time when Ichor found the window closed.
+                    format: date-time
+                    type: string
+                  message:
+                    description: What the operation was waiting for.
+                    maxLength: 1024
+                    type: string
+                required:
+                - cause
+                - closedAt
+                - message
+                type: object
               observedGeneration:
                 description: Generation of the spec that was last processed.
                 format: int64

@@ -243,6 +243,15 @@ spec:
       annotations:
         summary: "{{ with or $labels.node $labels.talosmachine }}Machine {{ . }}{{ else }}A machine{{ end }}{{ with $labels.taloscluster }} of cluster {{ . }}{{ end }} is not healthy, with reason {{ $labels.reason }}"
         description: It has not been healthy for more than 15 minutes. ichor machine show {{ or $labels.talosmachine "NAME" }} -n ichor-system explains the reason.
+    - alert: IchorMachineRestarts
+      expr: >-
+        ichor:machine_state_seconds{state="Restarting"}
+        or (max by (reason) (ichor_machines_restarting{job="ichor"}) > 0
+        unless on () ichor_unnamed_objects{job="ichor", state="Restarting"} == 0)
+      labels: {severity: warning, namespace: ichor-system}
+      annotations:
+        summary: "{{ with or $labels.node $labels.talosmachine }}Machine {{ . }}{{ else }}A machine{{ end }}{{ with $labels.taloscluster }} of cluster {{ . }}{{ end }} keeps restarting, with reason {{ $labels.reason }}"
+        description: The machine or its kubelet has restarted at least three times, and Ichor has not caused that. ichor machine show {{ or $labels.talosmachine "NAME" }} -n ichor-system says since when.
     - alert: IchorVolumeFailed
       expr: >-
         ichor:machine_state_seconds{state="VolumeFailed"}
