@@ -278,7 +278,7 @@ mod tests {
             (&pending, stage("b"), vec![earlier, waits]),
             (&Value::Null, stage("b"), vec![earlier]),
         ] {
-            let status = json!({"reboot": reboot, "staged": staged});
+            let status = json!({"format": 1, "reboot": reboot, "staged": staged});
             let found: Vec<_> = change_rows(&machine("Approved", &status))
                 .into_iter()
                 .map(|row| (row.label, row.values))

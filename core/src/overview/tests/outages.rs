@@ -119,7 +119,7 @@ fn a_sick_machine_with_a_staged_revert_asks_for_its_reboot() {
     let rebooting = at_step(Some("rebooting"), Some("Reboot"));
     for (boot, status, next) in [
         ("boot-2", &returned, Some("ichor machine reboot a")),
-        ("boot-2", &rebooting, Some("ichor operation show x")),
+        ("boot-2", &rebooting, Some("ichor operation cancel x")),
         // The operation is the reboot into the revert.
         ("boot-1", &rebooting, None),
     ] {

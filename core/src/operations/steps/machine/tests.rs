@@ -419,7 +419,7 @@ fn a_boot_fails_as_soon_as_a_required_service_has_kept_exiting() {
     };
     let (booting, settle) = (Stage::Booting, LIMITS.settle);
     for (exits, stage, was_healthy, want) in [
-        (service("etcd", settle), booting, true, "logs worker-7 etcd"),
+        (service("etcd", settle), booting, true, "logs cp-1 etcd"),
         (service("etcd", settle), booting, false, "etcd keeps"),
         (service("kubelet", settle), booting, true, "kubelet keeps"),
         (service("cri", settle), booting, true, "cri keeps"),
