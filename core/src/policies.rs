@@ -87,7 +87,7 @@ fn upgrade(facts: &Facts<'_>, status: &TalosClusterStatus, refusal: Option<&str>
         let decision = policy::decide(facts.cluster, facts.machines, facts.operations);
         outcome.again = facts.backoff(decision.start.as_ref());
         if outcome.again.is_some() {
-            let text = "the upgrade policy waits, because its last operation has done nothing";
+            let text = "the upgrade policy waits before it repeats its last operation";
             note = Some(text.to_owned());
         } else {
             note = decision.note;

@@ -3,6 +3,7 @@
 //! A policy and its operation decide separately, so the operation may find nothing to do while the policy
 //! still sees a need. Whatever the cause, the next operation then waits, and twice as long each time.
 
+use super::kinds::Kind;
 use crate::OperationExt as _;
 use crate::common::time::elapsed;
 use ichor_crds::TalosOperation;
@@ -13,7 +14,7 @@ use std::time::Duration;
 const MEMORY: Duration = Duration::from_hours(2);
 
 /// Returns for how long the creation of `next` must still wait. `first_wait` follows the first operation
-/// of the same policy that has done nothing.
+/// of the same policy and version that has done nothing.
 pub(crate) fn remaining_wait(
     next: &TalosOperation,
     operations: &[&TalosOperation],
@@ -22,7 +23,10 @@ pub(crate) fn remaining_wait(
 ) -> Option<Duration> {
     let mut earlier: Vec<(Duration, &TalosOperation)> = operations
         .iter()
-        .filter(|operation| operation.metadata.generate_name == next.metadata.generate_name)
+        .filter(|operation| {
+            operation.metadata.generate_name == next.metadata.generate_name
+                && Kind::of(&operation.spec).version == Kind::of(&next.spec).version
+        })
         .filter_map(|operation| {
             let completed_at = operation.status.as_ref()?.completed_at.as_ref()?;
             Some((elapsed(completed_at.0, now), *operation))
@@ -38,6 +42,7 @@ pub(crate) fn remaining_wait(
     (!remaining.is_zero()).then_some(remaining)
 }
 
+/// An upgrade of Kubernetes keeps only the entries of its last stage, so each repetition of it counts.
 fn has_done_nothing(operation: &TalosOperation) -> bool {
     operation
         .entries()
@@ -66,6 +71,9 @@ mod tests {
     #[test]
     fn each_operation_that_has_done_nothing_doubles_the_wait() {
         let idle = |age| ended("own-", age, None);
+        let mut other_version = idle(0);
+        let upgrade = json!({"clusterRef": {"name": "prod"}, "kind": "kubernetesUpgrade", "kubernetesUpgrade": {"version": "v1.36.1"}});
+        other_version.spec = serde_json::from_value(upgrade).expect("a spec");
         let rebooted = |age| ended("own-", age, Some("boot-1"));
         for (what, earlier, want) in [
             ("the first", vec![], None),
@@ -81,6 +89,7 @@ mod tests {
             ),
             ("long ago", vec![idle(9000), idle(8000), idle(0)], Some(30)),
             ("another policy", vec![ended("other-", 0, None)], None),
+            ("another version", vec![other_version], None),
             ("very often", (0..100).map(idle).collect(), Some(7200)),
         ] {
             let earlier = Vec::from_iter(&earlier);

@@ -109,7 +109,10 @@ impl LostHealth {
         let status = machine.status.as_ref()?;
         let health = status.health.as_ref()?;
         Some(Self {
-            boot_id: status.last_healthy_boot_id.clone()?,
+            boot_id: status
+                .last_healthy_boot_id
+                .clone()
+                .filter(|boot| status.boot_id.as_ref() == Some(boot))?,
             silent_since: (health.state == HealthState::Unreachable).then_some(health.since.0),
         })
     }

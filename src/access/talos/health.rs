@@ -16,8 +16,11 @@ use ichor_core::talos::crash_loop::Exits;
 use ichor_core::talos::health::{ApiServer, Etcd, Health, Node};
 use ichor_core::talos::readyz::{Probe, Question};
 use ichor_crds::{MachineRole, TalosMachine};
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use std::net::{IpAddr, SocketAddr};
+
+/// Time that a kubelet gets to start the static Pods after its own start.
+const POD_START_TIME: SignedDuration = SignedDuration::from_mins(3);
 
 impl Machine {
     /// Reads since when the kubelet has been healthy with the current settings.
@@ -126,12 +129,20 @@ impl Machines {
         let connection = &machine.connection;
         let services = connection.service_states().await.unwrap_or_default();
         let node = machine.description.node_name.as_deref().unwrap_or_default();
+        let has_kubelet_settled = services.iter().any(|service| {
+            service.id == "kubelet"
+                && service.state == "Running"
+                && service
+                    .changed_at
+                    .is_some_and(|at| at.duration_until(clock::now()) >= POD_START_TIME)
+        });
         // Without an API server, Talos may get no status from the kubelet. It may also lack one for
         // other reasons, so the API server is asked, too.
-        let is_suspect = matches!(
-            Box::pin(connection.api_server(node, clock::now())).await,
-            Ok(ichor_talos::ApiServer::Exiting | ichor_talos::ApiServer::Unknown)
-        );
+        let is_suspect = has_kubelet_settled
+            && matches!(
+                Box::pin(connection.api_server(node, clock::now())).await,
+                Ok(ichor_talos::ApiServer::Exiting | ichor_talos::ApiServer::Unknown)
+            );
         Exits {
             services: services
                 .into_iter()

@@ -18,7 +18,7 @@ use super::observation::{Awaited, Compared, Observation};
 use super::text::describe_failure;
 use crate::config::configuration::Update;
 use crate::last_change::{ChangeState, Content, Failure, LastChange, Record, Release, Unproven};
-use crate::machines::Trial;
+use crate::machines::{SETTLES_PER_TRIAL, Trial};
 use ichor_crds::text::bounded;
 use ichor_crds::{EXPLANATION_MAX, FailedChange, Verdict};
 use ichor_machineconfig::Part;
@@ -281,7 +281,7 @@ fn find_failure(
         Trial::Failed | Trial::Passed => {
             let recorded_at = change.recorded_at.unwrap_or(seen.now);
             let has_lasted = seen.time_since(seen.unhealthy_since.max(recorded_at)) >= settle;
-            let may_recover = is_return_awaited(last, seen) && !seen.is_unusable;
+            let may_recover = is_return_awaited(last, seen) && !stays_unusable(seen, settle);
             (has_lasted || is_powered_off_sick(change, seen)) && !may_recover
         }
     };
@@ -292,6 +292,15 @@ fn find_failure(
     } else {
         Some(Failure::Lost)
     }
+}
+
+/// Whether a controller of Talos still fails long after the boot of the change. Early in any boot, some
+/// controllers fail until their volumes are mounted.
+fn stays_unusable(seen: &Observation<'_>, settle: Duration) -> bool {
+    seen.is_unusable
+        && seen
+            .booted_at
+            .is_some_and(|at| seen.time_since(at) >= SETTLES_PER_TRIAL * settle)
 }
 
 /// Whether Ichor has powered off a worker that had fallen sick with its change. The verdict cannot

@@ -135,7 +135,11 @@ fn updated_kubelet(stored: Option<RestartSeries>, facts: &Facts) -> Option<Resta
         None if runs_unproven(facts) || LastChange::of(&facts.machine).has_verdict() => {
             return None;
         }
-        None => facts.machine.status.as_ref()?.joined_at.as_ref(),
+        // The last change may have corrected the cause of earlier exits.
+        None => {
+            let status = facts.machine.status.as_ref()?;
+            status.joined_at.as_ref().max(status.applied_at.as_ref())
+        }
     }
     .map(|time| time.0);
     let mut series = stored;

@@ -1,7 +1,8 @@
 //! Tests changes that Talos accepts, and cannot use [ask-talos-about-use].
 
-use super::undone::{only, sent};
-use super::upkeep::{SYSCTL, joined, member, outcome, spec};
+use super::gate::sick;
+use super::undone::{changed, only, sent};
+use super::upkeep::{ENV, SYSCTL, joined, member, outcome, spec};
 use super::*;
 use crate::HasConditions as _;
 use crate::config::links::{Link, Links};
@@ -230,6 +231,26 @@ fn asleep() -> ControllerLog {
 
 fn failing_as_before() -> ControllerLog {
     log(KUBELET, "s-20 f-20 s60 f60")
+}
+
+#[test]
+fn a_controller_that_keeps_failing_after_a_boot_ends_the_grace_of_the_reboot() {
+    let trial = SETTLES_PER_TRIAL * SETTINGS.settle;
+    for (log, age, want) in [
+        (failing(), SETTINGS.settle, ChangeState::Settling),
+        (failing(), trial, FAILED),
+        (healthy(), trial, ChangeState::Settling),
+    ] {
+        let mut facts = sick(changed(ENV), ENV, ENV);
+        running(&mut facts).boot_id = Some("boot-3".to_owned());
+        facts.requests.is_awaited = true;
+        facts.checks.controller_log = log;
+        add_defects(&mut facts);
+        facts.machine.status = Some(reported(&facts).status);
+        facts.now += age;
+        facts.machine.status = Some(reported(&facts).status);
+        assert_eq!(ChangeState::of(&facts.machine), want, "{age:?}");
+    }
 }
 
 #[test]

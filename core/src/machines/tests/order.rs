@@ -49,6 +49,8 @@ fn a_healthy_worker_is_first_and_the_holder_of_the_endpoint_last() {
         ("crashing worker", "worker", true, true),
         ("flapping worker", "worker", true, true),
         ("flapping control plane", "worker", true, true),
+        ("crashing control plane", "control plane", true, true),
+        ("flapping control plane", "control plane", true, true),
         ("control plane", "flapping worker", false, false),
         ("control plane", "crashing worker", false, true),
         ("holder", "worker", true, true),

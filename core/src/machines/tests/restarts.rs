@@ -158,8 +158,11 @@ fn a_kubelet_that_is_killed_every_fifteen_seconds_gives_one_lasting_report() {
 fn rare_or_explained_exits_of_the_kubelet_are_not_recorded() {
     let mut new = worker();
     new.status.get_or_insert_default().joined_at = Some(Time(after(20)));
+    let mut corrected = worker();
+    corrected.status.get_or_insert_default().applied_at = Some(Time(after(20)));
     for (case, machine, kills) in [
-        ("two exits", worker(), &[0, 15][..]),
+        ("before a correction", corrected, &[0, 15, 30][..]),
+        ("two exits", worker(), &[0, 15]),
         ("far apart", worker(), &[-1400, -700, 0]),
         ("long ago", worker(), &[-930, -915, -900]),
         ("before it joined", new, &[0, 15, 30]),

@@ -124,7 +124,7 @@ fn rank(facts: &Facts, update: &Update) -> Rank {
             .is_some_and(|seen| seen.health.outage().is_none());
     if is_down && !may_be_restarting && !serves_between_restarts {
         Rank::First
-    } else if holds_endpoint {
+    } else if holds_endpoint || serves_between_restarts {
         Rank::Last
     } else {
         Rank::Later

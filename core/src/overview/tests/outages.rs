@@ -198,6 +198,7 @@ fn a_machine_that_was_healthy_after_its_boot_gets_no_time_to_start() {
         (sick, Some("boot-1"), Some("boot-2"), Broken),
         (silent, Some("boot-1"), Some("boot-1"), InProgress),
         (sick, Some("boot-1"), Some("boot-1"), InProgress),
+        (sick, Some("boot-1"), Some("boot-0"), InProgress),
         (sick, Some("boot-1"), None, InProgress),
         (silent, None, Some("boot-2"), Broken),
         (sick, None, Some("boot-2"), InProgress),
