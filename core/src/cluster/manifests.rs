@@ -2,7 +2,7 @@
 //! creates these objects, but never updates or deletes them.
 
 use crate::MachineExt as _;
-use crate::common::text::{LINE_MAX, listed, shorten};
+use crate::common::text::{LINE_MAX, listed, namespace_flag, shorten};
 use crate::common::version::numbers;
 use crate::talos::membership::is_running;
 use ichor_crds::conditions::{MANIFESTS_DIFFER, cluster as reason};
@@ -289,6 +289,15 @@ pub enum Replacement {
     },
 }
 
+/// The TalosCluster that a printed command names.
+#[derive(Clone, Copy, Debug)]
+pub struct ClusterName<'a> {
+    /// Its name.
+    pub name: &'a str,
+    /// Its namespace.
+    pub namespace: Option<&'a str>,
+}
+
 impl Replacement {
     /// Returns the replacement of the `live` object, if the API server's `response` to its
     /// `manifest` blames an immutable field. An object that may hold data is never to be replaced.
@@ -310,8 +319,9 @@ impl Replacement {
         })
     }
 
-    /// Says how to replace an object, and what follows from that.
-    fn advice(self, id: &Id) -> String {
+    /// Says how to replace an object, and what follows from that. The command brings its own kubeconfig,
+    /// because the user's may be for the cluster in which Ichor runs, which has the same objects.
+    fn advice(self, id: &Id, cluster: ClusterName<'_>) -> String {
         let effect = match self {
             Self::Plain => String::new(),
             Self::OtherAddress { old, new } => {
@@ -333,7 +343,9 @@ impl Replacement {
             format!(" -n {}", id.namespace)
         };
         format!(
-            "{id} can get its new settings only if you delete it. The resume creates it again.{effect} To delete it in that cluster: kubectl delete {} {}{namespace}",
+            "{id} must be deleted, and the resume creates it again.{effect} Run: ichor kubeconfig --cluster {}{} --file - | kubectl --kubeconfig /dev/stdin delete {} {}{namespace}",
+            cluster.name,
+            namespace_flag(cluster.namespace),
             resource.trim_end_matches('.'),
             id.name
         )
@@ -341,7 +353,7 @@ impl Replacement {
 }
 
 /// Describes the rejected changes with their remedies.
-fn describe_rejections(rejected: &[Rejection]) -> String {
+fn describe_rejections(rejected: &[Rejection], cluster: ClusterName<'_>) -> String {
     let names: Vec<_> = rejected
         .iter()
         .map(|rejection| format!("{} (HTTP status {})", rejection.id, rejection.code))
@@ -349,7 +361,7 @@ fn describe_rejections(rejected: &[Rejection]) -> String {
     let mut sentences = vec![format!("the API server has rejected {}", listed(&names))];
     let deletions: Vec<_> = rejected
         .iter()
-        .filter_map(|rejection| Some(rejection.replacement?.advice(&rejection.id)))
+        .filter_map(|rejection| Some(rejection.replacement?.advice(&rejection.id, cluster)))
         .collect();
     if deletions.len() < rejected.len() {
         sentences.push("Correct the manifest".to_owned());
@@ -362,12 +374,13 @@ fn describe_rejections(rejected: &[Rejection]) -> String {
 /// Summarizes what applying the manifests has done, or returns `None` if there is nothing to
 /// report. Fails with a message if the API server has `rejected` any object.
 pub fn summarize_apply(
+    cluster: ClusterName<'_>,
     objects: &[ManifestObject],
     rejected: &[Rejection],
     skipped: &[String],
 ) -> Result<Option<String>, String> {
     if !rejected.is_empty() {
-        return Err(describe_rejections(rejected));
+        return Err(describe_rejections(rejected, cluster));
     }
     let headings = [
         (ManifestState::Outdated, "updated"),
@@ -446,6 +459,11 @@ pub fn restart_warnings(objects: &[ManifestObject]) -> Vec<String> {
 mod tests {
     use super::*;
     use serde_json::json;
+
+    const PROD: ClusterName<'_> = ClusterName {
+        name: "prod",
+        namespace: None,
+    };
 
     #[test]
     fn a_key_of_the_inventory_names_its_manifest() {
@@ -584,8 +602,8 @@ mod tests {
         for (live, manifest, (reason, message), want) in [
             (&old, &service(Some("10.96.0.10")), ("Invalid", "may not change once set"), "from 10.96.0.53 to 10.96.0.10, so correct the settings that name 10.96.0.53, such as clusterDNS"),
             (&old, &service(None), immutable, "from 10.96.0.53 to another one"),
-            (&old, &old, immutable, "creates it again. To delete it in that cluster: kubectl delete service kube-dns -n kube-system"),
-            (&job, &job, immutable, "kubectl delete job.batch kube-dns -n kube-system"),
+            (&old, &old, immutable, "creates it again. Run: ichor kubeconfig --cluster prod --file - | kubectl --kubeconfig /dev/stdin delete service kube-dns -n kube-system"),
+            (&job, &job, immutable, "stdin delete job.batch kube-dns -n kube-system"),
             (&job, &job, ("Invalid", "spec.template: Required value"), correct),
             (&job, &job, ("Forbidden", "a policy keeps Jobs immutable"), correct),
             (&claim, &claim, immutable, correct),
@@ -593,7 +611,7 @@ mod tests {
             let response = json!({"reason": reason, "message": message});
             let replacement = Replacement::after(&response, live, manifest);
             let rejected = [Rejection { id: Id::of(live), code: 422, replacement }];
-            let text = summarize_apply(&[], &rejected, &[]).expect_err("a failure");
+            let text = summarize_apply(PROD, &[], &rejected, &[]).expect_err("a failure");
             assert!(text.contains(want), "{want}: {text}");
             assert_eq!(text.contains("delete"), want != correct, "{text}");
         }

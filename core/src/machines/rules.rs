@@ -82,9 +82,18 @@ pub(super) fn outage(facts: &Facts, settings: &Settings) -> Option<Hold> {
     if let Some(hold) = installation::failed_installation_hold(facts, settings) {
         return Some(hold);
     }
-    let hold = etcd(facts, settings).or_else(|| stage(facts, settings));
+    let of_etcd = etcd(facts, settings);
+    let advice = of_etcd
+        .as_ref()
+        .filter(|hold| hold.reason == reason::NOT_RUNNING)
+        .and_then(|_| member::repair_advice(facts, settings));
+    let hold = of_etcd.or_else(|| stage(facts, settings));
     let hold = hold.or_else(|| control_plane(facts, settings))?;
-    let message = seen.health.with_unmet(&hold.message);
+    let mut message = seen.health.with_unmet(&hold.message);
+    // The advice may end with a command, so it comes last.
+    if let Some(advice) = advice {
+        message = format!("{message}. {advice}");
+    }
     Some(Hold { message, ..hold })
 }
 
@@ -439,7 +448,7 @@ fn pause(facts: &Facts, settings: &Settings) -> Option<Hold> {
 }
 
 fn etcd(facts: &Facts, settings: &Settings) -> Option<Hold> {
-    let mut hold = match facts.running()?.health.etcd {
+    let hold = match facts.running()?.health.etcd {
         Etcd::NotRead | Etcd::Starting | Etcd::Member => return None,
         Etcd::Learner => return control_plane(facts, settings),
         Etcd::Absent => {
@@ -448,11 +457,6 @@ fn etcd(facts: &Facts, settings: &Settings) -> Option<Hold> {
         }
         Etcd::Unhealthy => control_plane(facts, settings)?,
     };
-    if hold.reason == reason::NOT_RUNNING
-        && let Some(advice) = member::repair_advice(facts, settings)
-    {
-        hold.message = format!("{}. {advice}", hold.message);
-    }
     Some(hold)
 }
 

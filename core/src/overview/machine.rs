@@ -10,7 +10,7 @@ use crate::common::text::listed;
 use crate::earlier::change::has_only_failed_try;
 use crate::git::tools::Tool;
 use crate::last_change::{
-    ChangeState, failed_patches, has_failed_check, reboot_record, unsafe_to_reboot,
+    ChangeState, failed_patches, has_failed_check, reboot_record, staged_record, unsafe_to_reboot,
 };
 use crate::machines::{LONG_WAITS, is_left_off, staged_warning};
 use crate::operations::preflight::is_about_to_need_reboot;
@@ -24,7 +24,7 @@ use ichor_crds::conditions::{
     AWAITING_POD_NETWORK, CHANGE_FAILED, ETCD_HAS_LEADER, HEALTHY, LOCKED_OUT, NEEDS_REBOOT,
     POWERED_OFF, READY, STALLED, VERSIONS_DIFFER, WAITING, health::UNHEALTHY, machine as reason,
 };
-use ichor_crds::{Acceptance, Approval, MachineHealth, TalosMachine};
+use ichor_crds::{Acceptance, Approval, MachineHealth, StagePurpose, TalosMachine};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt as _;
@@ -471,8 +471,20 @@ fn has_failed_change(machine: &TalosMachine) -> bool {
 }
 
 fn awaits_repair_by_reboot(machine: &TalosMachine) -> bool {
+    let needs_reboot = match ready(machine).map(|ready| ready.reason.as_str()) {
+        Some(reason::REBOOT_REQUIRED) => true,
+        // This reason hides all others, so only the stage shows the need.
+        Some(reason::NOT_RUNNING) => {
+            !awaits_policy_reboot(machine)
+                && staged_record(machine).is_some_and(|staged| {
+                    staged.purpose == Some(StagePurpose::Repair)
+                        && staged.boot_id.as_deref() == machine.boot_id()
+                })
+        }
+        Some(_) | None => false,
+    };
     // Without a separate cause, a plain reboot is not the remedy.
-    ready(machine).is_some_and(|ready| ready.reason == reason::REBOOT_REQUIRED)
+    needs_reboot
         && cause_without_remedy(machine, reason::REBOOT_REQUIRED).is_some()
         && unhealthy_condition(machine).is_some()
         && unsafe_to_reboot(machine).is_none()

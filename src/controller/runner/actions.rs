@@ -80,7 +80,7 @@ impl Runner<'_> {
                     Some(prune) => ManifestMode::Apply { operation, prune },
                     None => ManifestMode::Update { operation },
                 };
-                let applied = Box::pin(self.apply_manifests(manifests, mode, lock)).await;
+                let applied = Box::pin(self.apply_manifests(task, manifests, mode, lock)).await;
                 continue_step(task, then, applied)
             }
             Action::Helm(action, then) => then(
@@ -151,6 +151,7 @@ impl Runner<'_> {
     /// Applies the manifests to the cluster. Returns a summary of the changes, if there were any.
     async fn apply_manifests(
         &self,
+        task: &Task,
         manifests: Vec<Value>,
         mode: ManifestMode<'_>,
         lock: Option<&Fence>,
@@ -159,8 +160,17 @@ impl Runner<'_> {
         let outcome = async { access.await?.manifests(manifests, mode).await }.await;
         let outcome =
             outcome.map_err(|refused| Halt::wait(KUBERNETES_UNAVAILABLE, refused.to_string()))?;
-        manifests::summarize_apply(&outcome.objects, &outcome.rejected, &outcome.skipped)
-            .map_err(Halt::Fail)
+        let cluster = manifests::ClusterName {
+            name: self.cluster,
+            namespace: task.machine.metadata.namespace.as_deref(),
+        };
+        manifests::summarize_apply(
+            cluster,
+            &outcome.objects,
+            &outcome.rejected,
+            &outcome.skipped,
+        )
+        .map_err(Halt::Fail)
     }
 
     /// Carries out one action of an etcd restore. An upload uses the verified copy of the snapshot.

@@ -1,7 +1,7 @@
 //! Tests upgrades of Kubernetes, bootstrap manifests, and upgrades from Git.
 
 use super::{Target, failure, phase};
-use crate::cli::terminal::{check_order, check_output, one_line, run};
+use crate::cli::terminal::{check_order, check_output, one_line, plugins, run};
 use crate::common;
 use anyhow::{Context as _, Result, ensure};
 use ichor_crds::conditions::{MANIFESTS_DIFFER, READY, VERSIONS_DIFFER};
@@ -567,12 +567,23 @@ async fn a_service_that_is_deleted_as_advised_is_created_again(home: &Home) -> R
     let change = format!("address then changes from {old} to {new}");
     check_order(
         &failed,
-        &[&change, &format!("kubectl {delete}"), "operation resume"],
+        &[
+            &change,
+            &format!("--kubeconfig /dev/stdin {delete}"),
+            "operation resume",
+        ],
     )?;
-    home.kubectl(delete).await?;
     let operations = home.operations().await?;
     let upgrade = operations.iter().find(|it| failure(it).is_some());
-    let name = upgrade.context("the failed upgrade")?.name_any();
+    let upgrade = upgrade.context("the failed upgrade")?;
+    let why = failure(upgrade).unwrap_or_default();
+    let (_, advice) = why.split_once("Run: ").context("a command")?;
+    let path = plugins(&kubectl)?;
+    let mut shell = tokio::process::Command::new("/bin/sh");
+    shell.env("PATH", path.path());
+    let deleted = kubectl.exec(shell, &["-c", advice], "").await?;
+    ensure!(deleted.ok, "{advice}: {deleted:?}");
+    let name = upgrade.name_any();
     let resumed = home
         .ichor(&format!("operation resume {name} --watch"))
         .await?;

@@ -245,7 +245,7 @@ impl Upgrade {
             Ok(Choice {
                 kept: Some(why), ..
             }) => format!(
-                "upgrades keep the image that the machine runs, because {why}. Correct the spec, or request that image with ichor upgrade talos --image"
+                "upgrades keep the image that the machine runs, because {why}. To keep it, put its schematic into spec.install.schematic of the TalosMachine. Otherwise, request the other image with ichor upgrade talos --image"
             ),
             Ok(_)
                 if Installer::parse(&named).origin() == Origin::Private

@@ -6,6 +6,7 @@ use super::canary::runs_ichor;
 use crate::MachineExt as _;
 use crate::cluster::manifests::source_machine;
 use crate::common::text::listed;
+use crate::operations::steps::delivery::NO_LONGER_NEEDED;
 use crate::talos::membership::is_powered_off;
 use ichor_crds::{
     MachineOperationPhase, MachineOperationStatus, MachineRole, TalosCluster, TalosMachine,
@@ -100,7 +101,11 @@ pub(super) fn note_of(entry: &MachineOperationStatus) -> Option<String> {
         .skipped_change
         .as_ref()
         .map(|cause| format!("It was rebooted without its pending change: {cause}"));
-    let notes: Vec<String> = skipped.into_iter().chain(entry.message.clone()).collect();
+    let message = entry
+        .message
+        .clone()
+        .filter(|text| text != NO_LONGER_NEEDED);
+    let notes: Vec<String> = skipped.into_iter().chain(message).collect();
     (!notes.is_empty()).then(|| notes.join(". "))
 }
 

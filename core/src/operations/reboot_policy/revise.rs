@@ -12,6 +12,7 @@ use crate::last_change::{
 };
 use crate::machines::change::claims::is_failing_after_boot;
 use crate::operations::kinds::{MACHINES_MAX, canary, one_at_a_time};
+use crate::operations::steps::delivery::NO_LONGER_NEEDED;
 use crate::operations::steps::{Step, window};
 use crate::operations::{CONSENT, OperationFacts, worker_first};
 use crate::talos::membership::{is_healthy, is_powered_off, is_ready, is_running, is_silent};
@@ -70,7 +71,7 @@ fn revise(entry: &mut MachineOperationStatus, cluster: &TalosCluster, facts: &Op
         if due.is_none() && pending_change_id(machine).is_some() {
             skip(entry, "it may not reboot now, and its change stays pending");
         } else if due.is_none() {
-            skip(entry, "it needs no reboot any more");
+            skip(entry, NO_LONGER_NEEDED);
         } else if is_closed && !is_under_way {
             skip(entry, "the maintenance window has closed");
         } else if is_needed_by_etcd(entry, machine, facts) {

@@ -138,7 +138,7 @@ impl Inventory {
             reason::REBOOT_REQUIRED if self.is_staged_beside_sick_member(name, machine) => {
                 Step::say(RESTART_BY_HAND)
             }
-            reason::UNHEALTHY
+            reason::UNHEALTHY | reason::NOT_RUNNING
                 if machine.awaits_repair_by_reboot
                     && self.is_staged_beside_sick_member(name, machine) =>
             {
@@ -151,7 +151,7 @@ impl Inventory {
                     Step::ichor("To reboot", format!("cluster reboot {cluster} --required"));
                 self.unless_blocked(cluster, Class::Rollout, reboot.opens(Dialog::Reboot))
             }
-            reason::UNHEALTHY if machine.awaits_repair_by_reboot => {
+            reason::UNHEALTHY | reason::NOT_RUNNING if machine.awaits_repair_by_reboot => {
                 return self.repair_by_reboot_row(name, cluster);
             }
             reason::NODE_DRIFTED | reason::INSTALL_TIME_ONLY_CHANGE | reason::APPLY_FAILED => {

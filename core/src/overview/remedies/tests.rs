@@ -195,24 +195,31 @@ fn no_reboot_is_advised_while_an_operation_does_it_or_would_refuse_it() {
 
 #[test]
 fn a_machine_that_only_a_reboot_repairs_gets_steps_that_are_admitted() {
-    let sick = with(
-        machine("a", "RebootRequired"),
-        &[
-            condition("NeedsReboot", "True", "NeedsReboot", ""),
-            condition("Healthy", "False", "Unhealthy", "etcd is not running"),
-        ],
-    );
+    let sick = |reason| {
+        let mut machine = with(
+            machine("a", reason),
+            &[
+                condition("NeedsReboot", "True", "NeedsReboot", ""),
+                condition("Healthy", "False", "Unhealthy", "etcd is not running"),
+            ],
+        );
+        machine["status"]["staged"] =
+            json!({"configHash": "a", "state": "Saved", "purpose": "Repair", "bootID": "boot-1"});
+        machine
+    };
     let rolling = json!({"kind": "reboot", "rollingReboot": {}});
     let single = json!({"kind": "reboot", "node": {"name": "a", "machine": "a"}});
     let entries = json!([{"name": "a", "phase": "InProgress", "bootID": "boot-0", "recordedRequest": "Reboot"}]);
     let waiting = json!({"phase": "InProgress", "machines": entries});
     let failed = json!({"phase": "Paused", "failureReason": "why", "machines": entries});
-    for (spec, progress, needs_cancellation) in [
-        (&rolling, &failed, false),
-        (&rolling, &waiting, true),
-        (&single, &failed, true),
+    for (reason, spec, progress, needs_cancellation) in [
+        ("RebootRequired", &rolling, &failed, false),
+        ("RebootRequired", &rolling, &waiting, true),
+        ("RebootRequired", &single, &failed, true),
+        ("NotRunning", &rolling, &failed, false),
+        ("NotRunning", &rolling, &waiting, true),
     ] {
-        let mut all = inventory(cluster(), std::slice::from_ref(&sick));
+        let mut all = inventory(cluster(), &[sick(reason)]);
         add_operation(&mut all, spec.clone(), progress);
         let steps = sentences(&all.machine_steps("a", now()), "ichor-system");
         assert!(

@@ -23,6 +23,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 /// seconds, so the checks of further machines would be in vain.
 const LIVE_CHECKS_MAX: usize = 16;
 
+/// The note on a skipped machine whose change was reverted or has arrived otherwise.
+pub(crate) const NO_LONGER_NEEDED: &str = "it needs no reboot any more";
+
 pub(crate) const STAGING: &str = "Ichor stages the pending change";
 
 /// Returns the progress to store until the machine may reboot. `None` means that it may.
@@ -168,7 +171,7 @@ fn skip<F>(task: &Task, cause: Option<&str>) -> Progress<F> {
 pub fn skip_reason(blocker: Option<&str>) -> String {
     match blocker {
         Some(cause) => format!("skipped, because its change is held: {cause}"),
-        None => "it needs no reboot any more".to_owned(),
+        None => NO_LONGER_NEEDED.to_owned(),
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! The step first checks that the machine may stop afterwards, so that no Node is drained in vain.
 
-use super::returned::{has_already_rebooted, resume_after_reboot};
+use super::returned::{has_already_rebooted, is_healthy_after_resume, resume_after_reboot};
 use super::stop::{require_reported_boot, require_stoppable};
 use super::upgrade::Software;
 use super::wipe::{Whereabouts, is_booting_without_etcd, locate_machine};
@@ -60,7 +60,7 @@ impl PlainStep for DrainNode {
         };
         let report = connection.report().clone();
         if has_already_rebooted(task, &report) {
-            let is_healthy = connection.health_problem().await?.is_none();
+            let is_healthy = is_healthy_after_resume(task, &*connection).await?;
             return Ok(Facts::AlreadyRebooted { report, is_healthy });
         }
         let baseline = if task.reboots() {

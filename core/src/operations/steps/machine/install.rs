@@ -3,7 +3,7 @@
 //! This needs the `LifecycleService` of Talos v1.13. Where Ichor must use the older `Upgrade` call,
 //! this step installs nothing, and the step `Reboot` sends that call.
 
-use super::returned::{has_already_rebooted, resume_after_reboot};
+use super::returned::{has_already_rebooted, is_healthy_after_resume, resume_after_reboot};
 use super::stop::{require_stoppable, required_boot_id};
 use super::upgrade::{Software, install_order};
 use crate::cluster::etcd::Etcd;
@@ -125,6 +125,9 @@ impl CallingStep for Install {
 
 impl Machine {
     async fn read<F>(task: &Task, connection: &dyn Connection<F>) -> Result<Self, StepError> {
+        if has_already_rebooted(task, connection.report()) {
+            is_healthy_after_resume(task, connection).await?;
+        }
         Ok(Self {
             report: connection.report().clone(),
             problem: connection.health_problem().await?,

@@ -6,7 +6,9 @@
 //! Talos's older `Upgrade` call, the same request also installs the image.
 
 use super::delivery;
-use super::returned::{await_health, has_already_rebooted, resume_after_reboot};
+use super::returned::{
+    await_health, crash_loop, has_already_rebooted, is_healthy_after_resume, resume_after_reboot,
+};
 use super::stop::{cycles_power, require_reported_boot, require_stoppable, required_boot_id};
 use super::upgrade::{
     ADVICE_IF_BOOT_STALLS, ADVICE_IF_MACHINE_STAYS_DOWN, ADVICE_IF_TALOS_HANGS, Software,
@@ -91,7 +93,7 @@ impl CallingStep for Reboot {
         let connection = reader.connect(task).await?.required()?;
         let report = connection.report().clone();
         if has_already_rebooted(task, &report) {
-            let is_healthy = connection.health_problem().await?.is_none();
+            let is_healthy = is_healthy_after_resume(task, &*connection).await?;
             return Ok(Facts::AlreadyRebooted { report, is_healthy });
         }
         Ok(Facts::Running(Box::new(Machine {
@@ -140,14 +142,8 @@ impl CallingStep for Reboot {
         let problem = match reader.connect(task).await? {
             Contact::Made(connection) => {
                 let problem = connection.health_problem().await?;
-                // A reboot need not heal a machine, so a boot that has ended with an old fault is no failure.
-                let is_awaited = stage != Stage::Running || task.entry.was_healthy == Some(true);
                 if problem.is_some()
-                    && is_awaited
-                    && let Some(why) = connection
-                        .exits()
-                        .await?
-                        .crash_loop(&task.machine, task.limits.settle)
+                    && let Some(why) = crash_loop(task, &*connection).await?
                 {
                     return Ok(Evidence::CrashLoop(why));
                 }
@@ -178,18 +174,13 @@ impl CallingStep for Reboot {
             } => return await_health(task, &problem),
             Evidence::Back { problem: None } => return Ok(finish_when_settled(task)),
             Evidence::Booting(why) => return await_boot(task, &why),
-            // The failure also ends the time for which the machine's change gets no verdict.
-            Evidence::CrashLoop(why) => {
-                return Err(StepError::Fail(format!(
-                    "the machine has rebooted, but {why}"
-                )));
-            }
             // Keep waiting: a machine that is starting may not have reached its time server yet,
             // and a wrong clock makes valid certificates fail.
             Evidence::Unusable(why) if task.waited < task.limits.overdue => {
                 return Ok(task.watching(&why));
             }
-            Evidence::Unusable(why) => return Err(StepError::Fail(why)),
+            // The failure also ends the time for which the machine's change gets no verdict.
+            Evidence::Unusable(why) | Evidence::CrashLoop(why) => return Err(StepError::Fail(why)),
             Evidence::NotBack(presence) => presence,
         };
         let wait_state = match Call::from(&task.entry).judge(&presence) {

@@ -2,7 +2,7 @@
 
 use crate::operations::steps::Step;
 use crate::operations::steps::error::StepError;
-use crate::operations::steps::reader::Report;
+use crate::operations::steps::reader::{Connection, Report};
 use crate::operations::steps::task::{Progress, Task};
 
 /// Whether the machine has already made the reboot that its task needs. That happens if the machine
@@ -13,6 +13,37 @@ pub(super) fn has_already_rebooted(task: &Task, report: &Report) -> bool {
     };
     let needs_reboot = Step::Reboot.was_requested(&task.entry) || task.terms.upgrade.is_some();
     needs_reboot && recorded_boot != current_boot
+}
+
+/// Whether a machine that has already rebooted passes the health check. A rollout fails again if the
+/// machine is still in a crash loop, because its wait would keep a person from the reboot that repairs it.
+pub(super) async fn is_healthy_after_resume<F>(
+    task: &Task,
+    connection: &dyn Connection<F>,
+) -> Result<bool, StepError> {
+    if connection.health_problem().await?.is_none() {
+        return Ok(true);
+    }
+    if task.terms.is_rollout
+        && let Some(why) = crash_loop(task, connection).await?
+    {
+        return Err(StepError::Fail(why));
+    }
+    Ok(false)
+}
+
+/// Says why an unhealthy machine will not become healthy on its new boot, if Talos shows that. A reboot
+/// need not heal a machine, so a boot that has ended with an old fault does not count.
+pub(super) async fn crash_loop<F>(
+    task: &Task,
+    connection: &dyn Connection<F>,
+) -> Result<Option<String>, StepError> {
+    if connection.report().is_at("running") && task.entry.was_healthy != Some(true) {
+        return Ok(None);
+    }
+    let exits = connection.exits().await?;
+    let why = exits.crash_loop(&task.machine, task.limits.settle);
+    Ok(why.map(|why| format!("the machine has rebooted, but {why}")))
 }
 
 /// Decides how to continue after a resume, for a machine that has already rebooted.

@@ -432,14 +432,26 @@ fn a_boot_fails_as_soon_as_a_required_service_has_kept_exiting() {
     ] {
         let mut task = recorded(Step::Reboot, "Reboot", SOON);
         task.entry.was_healthy = Some(was_healthy);
-        let fake = Fake {
+        let mut fake = Fake {
             presence: running("boot-2", stage),
             exits,
             ..sick()
         };
-        let text = outcome(&made(&task, &fake));
-        assert_eq!(text.starts_with("fails"), !want.is_empty(), "{text}");
-        assert!(text.contains(want), "{text}");
+        fake.report.boot_id = Some("boot-2".to_owned());
+        let stage_name = if stage == booting {
+            "booting"
+        } else {
+            "running"
+        };
+        fake.report.stage = Some(stage_name.to_owned());
+        let mut resumed = task.clone();
+        resumed.entry.recorded_at = None;
+        resumed.terms.is_rollout = true;
+        for task in [task, resumed] {
+            let text = outcome(&made(&task, &fake));
+            assert_eq!(text.starts_with("fails"), !want.is_empty(), "{text}");
+            assert!(text.contains(want), "{text}");
+        }
     }
 }
 
