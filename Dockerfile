@@ -2,14 +2,14 @@
 # The CLI for Linux, in folders like those of ~/.local: docker build --target cli --output target/cli .
 # Docker needs buildx. The compilers run on this computer's architecture, and compile for --platform linux/amd64 or linux/arm64.
 # `make dist` builds both without a container engine.
-FROM --platform=$BUILDPLATFORM node:22-trixie-slim AS page
+FROM --platform=$BUILDPLATFORM node:26-trixie-slim AS page
 WORKDIR /src/web
 COPY web .
 RUN npm ci --ignore-scripts && npm run build
 
-FROM --platform=$BUILDPLATFORM rust:1.95.0-slim-trixie AS build
+FROM --platform=$BUILDPLATFORM rust:1.100.1-slim-trixie AS build
 # Uses the toolchain of the image, which has the version in rust-toolchain.toml, instead of downloading it again.
-ENV RUSTUP_TOOLCHAIN=1.95.0
+ENV RUSTUP_TOOLCHAIN=1.100.1
 ARG TARGETARCH
 # glibc comes from the packages of the target architecture, because Debian's libc6-dev-*-cross packages get no security updates.
 RUN case "$TARGETARCH" in \

@@ -11,10 +11,6 @@ updates:
   schedule: {interval: monthly}
   groups:
     npm: {update-types: [minor, patch]}
-  # From 2.14, the generator needs Node.js 22, but the build supports 20.19. The library must have the generator's version.
-  ignore:
-  - {dependency-name: "@bufbuild/protobuf", versions: [">=2.14"]}
-  - {dependency-name: "@bufbuild/protoc-gen-es", versions: [">=2.14"]}
 - package-ecosystem: gomod
   directory: /tests/go
   schedule: {interval: monthly}

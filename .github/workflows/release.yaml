@@ -27,7 +27,7 @@ jobs:
       run: |
         grep -Fx "appVersion: $GITHUB_REF_NAME" manifests/chart/Chart.yaml
     - uses: actions/setup-node@249970729cb0ef3589644e2896645e5dc5ba9c38 # v6.5.0
-      with: {node-version: 22}
+      with: {node-version: 26}
     - if: runner.os == 'Linux'
       run: sudo apt-get update && sudo apt-get install --yes musl-tools
     - name: Build the page and the program, and start it
@@ -61,11 +61,11 @@ jobs:
       with: {persist-credentials: false}
     - uses: actions/setup-go@924ae3a1cded613372ab5595356fb5720e22ba16 # v6.5.0
       with:
-        go-version: "1.26"
+        go-version: "1.27"
         check-latest: true # the action forbids Go to download the patch release that go.mod needs
         cache: false
     - uses: actions/setup-node@249970729cb0ef3589644e2896645e5dc5ba9c38 # v6.5.0
-      with: {node-version: 22}
+      with: {node-version: 26}
     - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
     - uses: actions/download-artifact@37930b1c2abaa49bbe596cd826c3c89aef350131 # v7.0.0
       with: {path: programs}

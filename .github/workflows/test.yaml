@@ -20,7 +20,7 @@ jobs:
       with:
         save-if: ${{ github.ref == 'refs/heads/main' }}
     - uses: actions/setup-go@924ae3a1cded613372ab5595356fb5720e22ba16 # v6.5.0
-      with: {go-version: "1.26", cache: false}
+      with: {go-version: "1.27", cache: false}
     - run: make --keep-going formats unit
   make:
     strategy:

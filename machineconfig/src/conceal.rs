@@ -169,7 +169,7 @@ impl Concealed {
             .chain_update(Sha256::digest(setting))
             .chain_update(Sha256::digest(value))
             .finalize();
-        format!("(hidden {digest:.16x})")
+        format!("(hidden {})", hex::encode(&digest[..8]))
     }
 
     /// Hides the concealed values in a message. A short value or a plain lower-case word could also

@@ -153,7 +153,7 @@ impl Encryption {
             .into_iter()
             .filter_map(|(_, key)| key["secret"].as_str())
             .map(|secret| secret.split_ascii_whitespace().collect::<String>())
-            .map(|secret| format!("{:x}", Sha256::digest(secret)))
+            .map(|secret| hex::encode(Sha256::digest(secret)))
             .collect()
     }
 }
@@ -169,5 +169,5 @@ fn is_identity(provider: &Value) -> bool {
 }
 
 fn digest(value: &Value) -> String {
-    format!("{:.12x}", Sha256::digest(value.to_string()))
+    hex::encode(&Sha256::digest(value.to_string())[..6])
 }

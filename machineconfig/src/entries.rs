@@ -152,10 +152,7 @@ impl Issuers {
 
     /// Returns a digest of the issuer's URL and of the additionally accepted issuers.
     pub fn digest(&self) -> String {
-        format!(
-            "{:.12x}",
-            Sha256::digest(json!([self.url, self.accepted]).to_string())
-        )
+        hex::encode(&Sha256::digest(json!([self.url, self.accepted]).to_string())[..6])
     }
 }
 

@@ -236,7 +236,7 @@ impl Keys {
     /// Returns a hash of the key with which Kubernetes encrypts its Secrets in etcd.
     pub fn encryption_hash(&self) -> Option<String> {
         let key = self.values.get(SECRETBOX).or(self.values.get(AESCBC))?;
-        Some(format!("{:x}", Sha256::digest(key)))
+        Some(hex::encode(Sha256::digest(key)))
     }
 
     /// Returns a hash of all keys. A bundle has the same hash as the configuration of a control
@@ -247,7 +247,7 @@ impl Keys {
             .values
             .iter()
             .map(|(field, value)| [field, value.as_str()].join("="));
-        format!("{:x}", Sha256::digest(lines.collect::<Vec<_>>().join("\n")))
+        hex::encode(Sha256::digest(lines.collect::<Vec<_>>().join("\n")))
     }
 }
 

@@ -123,7 +123,7 @@ fn the_same_objects_give_the_same_bytes_in_every_release() {
     ];
     let hash = |contract, role| {
         let text = complete(contract, role).render().unwrap().to_yaml();
-        format!("{:.16x}", Sha256::digest(text))
+        hex::encode(&Sha256::digest(text)[..8])
     };
     let got = hashes.map(|(contract, role, _)| (contract, role, hash(contract, role)));
     assert_eq!(
@@ -151,7 +151,7 @@ fn rendering_is_stable_for_every_contract_and_role() {
             }
         }
     }
-    assert_eq!(format!("{:.16x}", hash.finalize()), "999ebb7e2b124dd0");
+    assert_eq!(hex::encode(&hash.finalize()[..8]), "999ebb7e2b124dd0");
 }
 
 #[test]

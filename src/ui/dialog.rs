@@ -149,10 +149,9 @@ impl Dialog {
 
 /// Returns the SHA-256 of the subject's JSON, in hexadecimal.
 pub fn digest(subject: &impl Serialize) -> String {
-    format!(
-        "{:x}",
-        Sha256::digest(serde_json::to_vec(subject).unwrap_or_default())
-    )
+    hex::encode(Sha256::digest(
+        serde_json::to_vec(subject).unwrap_or_default(),
+    ))
 }
 
 /// Converts the rows of a view to their form in the API.

@@ -24,7 +24,7 @@ runs:
       save-if: ${{ github.ref == 'refs/heads/main' }}
   - uses: actions/setup-go@924ae3a1cded613372ab5595356fb5720e22ba16 # v6.5.0
     with:
-      go-version: "1.26"
+      go-version: "1.27"
       check-latest: true # the action forbids Go to download the patch release that go.mod needs
       cache: ${{ inputs.cache }}
       cache-dependency-path: tests/go/go.sum

@@ -9,14 +9,12 @@ use jiff::{SignedDuration, Timestamp};
 use pkcs8::der::asn1::OctetStringRef;
 use pkcs8::der::{Decode as _, Encode as _};
 use pkcs8::{ObjectIdentifier, PrivateKeyInfoRef};
-use rand::Rng as _;
+use rand::RngExt as _;
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
     KeyPair, KeyUsagePurpose,
 };
-use rsa::RsaPrivateKey;
 use rsa::pkcs1::EncodeRsaPrivateKey as _;
-use rsa::rand_core::OsRng;
 use rustls_pki_types::PrivatePkcs8KeyDer;
 use sec1::{EcParameters, EcPrivateKey};
 use std::error::Error;
@@ -141,7 +139,7 @@ pub(crate) fn ecdsa_key() -> Created<Zeroizing<String>> {
 
 /// An RSA key as PKCS#1.
 fn rsa_key() -> Created<Zeroizing<String>> {
-    let key = RsaPrivateKey::new(&mut OsRng, RSA_BITS)?;
+    let key = rsa::PrivateKey::new(&mut rand::rng(), RSA_BITS)?;
     let pkcs1 = key.to_pkcs1_der()?;
     Ok(keys::labelled_key_pem("RSA PRIVATE KEY", pkcs1.as_bytes()))
 }

@@ -167,7 +167,7 @@ impl Checker {
             return Err(Defect::Corrupted);
         }
         Ok(Content {
-            hash: format!("{hash:x}"),
+            hash: hex::encode(hash),
             ..self.content
         })
     }

@@ -98,7 +98,7 @@ pub fn without_repetition<'a>(text: &'a str, said: &str) -> &'a str {
 
 /// Returns the hash by which a status identifies the text of a configuration. Talos returns the text as it was sent.
 pub fn hash(text: &str) -> String {
-    format!("{:x}", Sha256::digest(text))
+    hex::encode(Sha256::digest(text))
 }
 
 /// Returns the host of a URL, without the brackets of an IPv6 address; `None` for an invalid URL.

@@ -222,7 +222,7 @@ impl Site {
         for (short, machine) in &header.machines {
             for (name, text) in [("config", &machine.config), ("staged", &machine.staged)] {
                 if let Some(text) = text {
-                    let hash = format!("{:x}", Sha256::digest(self.fill(text)));
+                    let hash = hex::encode(Sha256::digest(self.fill(text)));
                     self.set(&format!("{short}.{name}Hash"), hash);
                 }
             }

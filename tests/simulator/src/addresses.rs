@@ -2,7 +2,7 @@
 
 use crate::lock;
 use anyhow::{Context, Result};
-use rand::Rng as _;
+use rand::RngExt as _;
 use std::net::{IpAddr, Ipv4Addr, TcpListener};
 use std::sync::Mutex;
 

@@ -97,7 +97,10 @@ impl Upload {
             return Ok(false);
         }
         let (mut stored, mut hash) = ([0; 32], Sha256::new());
-        std::io::copy(&mut (&file).take(size - 32), &mut hash)?;
+        let (mut content, mut buffer) = ((&file).take(size - 32), vec![0; 64 << 10]);
+        while let length @ 1.. = content.read(&mut buffer)? {
+            hash.update(&buffer[..length]);
+        }
         file.read_exact(&mut stored)?;
         Ok(hash.finalize()[..] == stored)
     }

@@ -3,7 +3,7 @@
 use anyhow::{Context, Result};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use rand::Rng;
+use rand::RngExt as _;
 use serde::{Deserialize, Serialize};
 
 use super::authority::{Authority, ClientOptions, Leaf};

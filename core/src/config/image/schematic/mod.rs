@@ -139,7 +139,7 @@ impl Schematic {
 
     /// Returns the ID that an Image Factory gives the schematic: the SHA-256 of [`Self::text`].
     pub fn id(&self) -> String {
-        format!("{:x}", Sha256::digest(self.text()))
+        hex::encode(Sha256::digest(self.text()))
     }
 
     /// Returns the text as the Image Factory writes it.
