@@ -55,7 +55,7 @@ pub enum BundleError {
     /// The text is not YAML with the structure of a bundle.
     #[error(
         "the secrets bundle is not a file of talosctl gen secrets{}; store the file unchanged. For a machine configuration, run ichor config bundle first",
-        .line.map(|line| format!(" (invalid YAML near line {line})")).unwrap_or_default()
+        .line.map_or_default(|line| format!(" (invalid YAML near line {line})"))
     )]
     NotABundle {
         /// Line of the first error, if known.

@@ -59,7 +59,7 @@ impl Config {
             if let Some(other) = conflicts.find(|other| names.contains(other)) {
                 let is_other = |it: &&Document| (it.kind(), it.name()) == other;
                 let other = documents.iter().find(is_other);
-                let other = other.map(|it| it.id.to_string()).unwrap_or_default();
+                let other = other.map_or_default(|it| it.id.to_string());
                 let one = one.id.to_string();
                 return Err(Error::Conflict { one, other });
             }

@@ -144,11 +144,7 @@ impl Part {
 /// Writes `PATH PLACE BEFORE>AFTER`. An absent value is empty.
 impl fmt::Display for Part {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let text = |value: Option<u64>| {
-            value
-                .map(|digest| format!("{digest:x}"))
-                .unwrap_or_default()
-        };
+        let text = |value: Option<u64>| value.map_or_default(|digest| format!("{digest:x}"));
         write!(
             f,
             "{} {:x} {}>{}",

@@ -57,7 +57,7 @@ fn pointed(ty: &Type, left: Value, right: Value, whole: bool, path: &str) -> Mer
 }
 
 fn structs(name: &str, left: Value, right: Option<Value>, path: &str) -> Result<Value, Error> {
-    let (mut left, mut right) = (object(left), right.map(object).unwrap_or_default());
+    let (mut left, mut right) = (object(left), right.map_or_default(object));
     for (key, field) in schema::fields(name) {
         let old = left.remove(key);
         let merged = match (&field.ty, right.remove(key)) {

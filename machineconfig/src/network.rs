@@ -288,7 +288,7 @@ pub(crate) fn interfaces(document: &Document) -> &[Value] {
 
 /// The items of a list; empty for other values.
 pub(crate) fn items(value: &Value) -> &[Value] {
-    value.as_array().map(Vec::as_slice).unwrap_or_default()
+    value.as_array().map_or_default(Vec::as_slice)
 }
 
 #[cfg(test)]

@@ -135,7 +135,7 @@ pub(crate) struct Schema {
 static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
     // If the table is invalid, no kind is known and everything is rejected. A test loads it.
     let table = serde_json::from_str(include_str!("../data/talos.json"));
-    let mut schema = table.map(|table| Schema::read(&table)).unwrap_or_default();
+    let mut schema = table.map_or_default(|table| Schema::read(&table));
     for (minor, name) in introductions() {
         if let Some(since) = schema.since_mut(&name) {
             *since = minor;
@@ -147,7 +147,7 @@ static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
 /// A separate table, because no document refers to these types, and their fields are none of Talos.
 static KUBELET_SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
     let table = serde_json::from_str(include_str!("../data/kubelet.json"));
-    table.map(|table| Schema::read(&table)).unwrap_or_default()
+    table.map_or_default(|table| Schema::read(&table))
 });
 
 /// The minor version of the oldest supported contract.

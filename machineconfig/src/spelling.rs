@@ -66,8 +66,7 @@ fn closest_name(
 }
 
 fn did_you_mean(name: Option<&String>) -> String {
-    name.map(|name| format!(" (did you mean {name:?}?)"))
-        .unwrap_or_default()
+    name.map_or_default(|name| format!(" (did you mean {name:?}?)"))
 }
 
 #[cfg(test)]

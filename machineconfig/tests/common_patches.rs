@@ -63,7 +63,7 @@ fn forbidden(contract: &str, text: &str, case: &Value) -> String {
     let trial = Patch::parse(text).unwrap().try_on_sample(contract, true);
     let found = trial.unwrap().unwrap().forbidden(&Circumstances {
         patch: &serde_json::from_value(spec).unwrap(),
-        cluster: Some(&cluster).filter(|_| case["early"].is_null()),
+        cluster: case["early"].is_null().then_some(&cluster),
         has_hostname: case["named"] == true,
         may_read_bundle: case["admin"] == true,
     });

@@ -133,19 +133,14 @@ impl MachineLabels {
         // A machine that has not joined has no Node yet, which will be named after its host name.
         let node = machine.node_name().or(machine.hostname());
         Self {
-            taloscluster: cluster
-                .map(|reference| reference.name.clone())
-                .unwrap_or_default(),
+            taloscluster: cluster.map_or_default(|reference| reference.name.clone()),
             talosmachine: machine.name_any(),
             node: node.unwrap_or_default().to_owned(),
             role: name_in_spec(machine.spec.role),
             state: found.state.as_str(),
             reason: found.reason.to_owned(),
             patch: found.patches.join(", "),
-            talosoperation: found
-                .operation
-                .map(ResourceExt::name_any)
-                .unwrap_or_default(),
+            talosoperation: found.operation.map_or_default(ResourceExt::name_any),
         }
     }
 }

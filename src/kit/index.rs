@@ -78,7 +78,7 @@ impl<K: Kind> Objects<K> {
     /// Returns the digests of the keys and the selectable fields of an object.
     fn digests(object: &K) -> Vec<Digest> {
         let spec = K::spec_fields(object.spec());
-        let status = object.status().map(K::status_fields).unwrap_or_default();
+        let status = object.status().map_or_default(K::status_fields);
         let fields = spec.iter().chain(&status).map(digest);
         let keys = object.keys();
         fields.chain(keys.iter().map(digest)).collect()

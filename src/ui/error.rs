@@ -74,7 +74,7 @@ fn classify_kube_error(error: &kube::Error) -> (ErrorCode, String) {
         return (ErrorCode::Unavailable, describe_auth(auth));
     }
     let kube::Error::Api(status) = error else {
-        let cause = causes.last().map(ToString::to_string).unwrap_or_default();
+        let cause = causes.last().map_or_default(ToString::to_string);
         return (
             ErrorCode::Unavailable,
             format!("The Kubernetes API server does not respond: {cause}"),

@@ -70,12 +70,12 @@ impl Summary {
 
 /// Formats a time in RFC 3339. A missing time becomes an empty text.
 pub fn time(time: Option<&Time>) -> String {
-    time.map(|time| time.0.to_string()).unwrap_or_default()
+    time.map_or_default(|time| time.0.to_string())
 }
 
 /// Escapes hidden characters. A missing text becomes an empty one.
 pub fn text(text: Option<&String>) -> String {
-    text.map(|text| visible(text)).unwrap_or_default()
+    text.map_or_default(|text| visible(text))
 }
 
 /// Returns the name that an enum value has in the Kubernetes API.
@@ -282,7 +282,7 @@ pub fn machine(machine: &TalosMachine) -> Summary {
         name: machine.name_any(),
         hostname: visible(machine.hostname().unwrap_or_default()),
         cluster: text(spec.cluster_ref.as_ref().map(|cluster| &cluster.name)),
-        role: spec.role.map(role_name).unwrap_or_default().to_owned(),
+        role: spec.role.map_or_default(role_name).to_owned(),
         approval: api_name(spec.approval),
         address: visible(machine.dial_endpoint().unwrap_or_default()),
         talos_version: text(status.talos_version.as_ref()),
@@ -492,7 +492,7 @@ pub fn patch(patch: &TalosConfigPatch) -> api::Patch {
         state: state(&assess_patch(patch)).into(),
         cluster: spec.cluster_ref.name.clone(),
         target: visible(&ichor_core::common::text::listed(&parts)),
-        target_role: target.role.map(role_name).unwrap_or_default().to_owned(),
+        target_role: target.role.map_or_default(role_name).to_owned(),
         target_has_selector: target.selector.is_some(),
         target_machines: target.machines.iter().map(|name| visible(name)).collect(),
         priority: spec.priority,

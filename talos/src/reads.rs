@@ -177,7 +177,7 @@ impl Connection {
     /// The stage; [`Stage::Unknown`] if the node has none yet.
     pub async fn stage(&self) -> Result<Stage, TalosError> {
         let status = self.machine_status().await?;
-        Ok(status.map(|status| status.stage).unwrap_or_default())
+        Ok(status.map_or_default(|status| status.stage))
     }
 
     /// The current boot ID. Older Talos versions provide it only as a file, which requires os:admin; `None` if it is
@@ -237,10 +237,7 @@ impl Connection {
         Ok(Version {
             tag: version.tag,
             arch: version.arch,
-            platform: message
-                .platform
-                .map(|platform| platform.name)
-                .unwrap_or_default(),
+            platform: message.platform.map_or_default(|platform| platform.name),
         })
     }
 

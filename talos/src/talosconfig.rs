@@ -13,7 +13,7 @@ use zeroize::Zeroizing;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TalosconfigError {
     /// The text is not a talosconfig.
-    #[error("this is not a talosconfig: expected YAML with context and contexts{}", .line.map(|line| format!(" (line {line})")).unwrap_or_default())]
+    #[error("this is not a talosconfig: expected YAML with context and contexts{}", .line.map_or_default(|line| format!(" (line {line})")))]
     NotATalosconfig {
         /// Line of the first error, if known.
         line: Option<u64>,

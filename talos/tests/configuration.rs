@@ -45,7 +45,7 @@ async fn a_staged_configuration_is_used_after_a_reboot() {
     let checked = connection.apply_configuration(changed.as_bytes(), ApplyMode::DryRun);
     assert!(!checked.await.expect("valid").reboots);
     let next = connection.next_configuration().await.expect("read");
-    assert!(next.as_ref() == Some(&before));
+    assert_eq!(next.as_ref(), Some(&before));
 
     let staged = connection.apply_configuration(changed.as_bytes(), ApplyMode::Staged);
     staged.await.expect("staged");
@@ -61,7 +61,7 @@ async fn a_staged_configuration_is_used_after_a_reboot() {
     .await;
     let connection = connected(&fleet, &node).await;
     let current = connection.configuration().await.expect("read");
-    assert!(current.as_ref() == Some(&changed));
+    assert_eq!(current.as_ref(), Some(&changed));
 }
 
 /// [never-show-secrets]: Talos quotes the configuration in both errors.

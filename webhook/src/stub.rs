@@ -119,8 +119,7 @@ impl Stub {
     #[cfg(test)]
     pub(crate) fn access_reviews(&self) -> Vec<AccessReview> {
         let log = self.log.as_ref().map(Mutex::lock);
-        log.map(|log| log.unwrap_or_else(PoisonError::into_inner).clone())
-            .unwrap_or_default()
+        log.map_or_default(|log| log.unwrap_or_else(PoisonError::into_inner).clone())
     }
 
     async fn wait(&self) -> Result<(), LookupError> {

@@ -57,8 +57,7 @@ pub fn values_hash(settings: &CiliumSettings) -> Result<String, String> {
     let at_line = |error: serde_saphyr::Error| {
         error
             .location()
-            .map(|location| format!(" at line {}", location.line()))
-            .unwrap_or_default()
+            .map_or_default(|location| format!(" at line {}", location.line()))
     };
     let mut documents: Vec<Value> = serde_saphyr::from_multiple(values(settings))
         .map_err(|error| format!("is not valid YAML{}", at_line(error)))?;

@@ -153,7 +153,7 @@ pub fn conclude(
     }
     let mut lists = std::iter::once(own).chain(others).map(|one| &one.members);
     let listed = lists.find(|list| !list.is_empty());
-    let listed = listed.map(Vec::as_slice).unwrap_or_default();
+    let listed = listed.map_or_default(Vec::as_slice);
     let found = || listed.iter().find(|member| is_own(member));
     let id = own.member.or_else(|| found().map(|member| member.id));
     if answers && own.member.is_none() && id.is_some() && !machine.ungraceful {

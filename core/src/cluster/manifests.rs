@@ -240,10 +240,7 @@ fn comparable_fields(mut object: Value) -> Option<Value> {
         .cloned()
         .unwrap_or_default();
     annotations.remove(OWNER);
-    let labels = metadata
-        .get_mut("labels")
-        .map(Value::take)
-        .unwrap_or_default();
+    let labels = metadata.get_mut("labels").map_or_default(Value::take);
     fields.insert("labels".to_owned(), labels);
     fields.insert("annotations".to_owned(), annotations.into());
     Some(object)

@@ -297,7 +297,7 @@ mod tests {
             let mut conditions = status.conditions.iter();
             let differ = conditions.find(|one| one.type_ == VERSIONS_DIFFER);
             assert_eq!(differ.is_some(), !words.is_empty(), "{what}");
-            let message = differ.map(|one| one.message.clone()).unwrap_or_default();
+            let message = differ.map_or_default(|one| one.message.clone());
             for words in words {
                 assert!(message.contains(words), "{what}: {message}");
             }

@@ -524,9 +524,7 @@ impl Objects {
             secrets,
         )?;
         self.refuse_deleted_key(current, config, secrets)?;
-        let preexisting = current
-            .map(|current| claims(&self.machine, current))
-            .unwrap_or_default();
+        let preexisting = current.map_or_default(|current| claims(&self.machine, current));
         Ok(claims(&self.machine, config)
             .difference(&preexisting)
             .copied()

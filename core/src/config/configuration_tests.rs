@@ -204,7 +204,7 @@ fn a_patch_from_a_secret_follows_the_same_rules_and_errors_hide_its_values() {
         let mut objects = objects("v1.13", "worker");
         objects.set_patch(from_secret(text));
         let error = objects.render_first(&secrets()).err();
-        let error = error.map(|it| it.to_string()).unwrap_or_default();
+        let error = error.map_or_default(|it| it.to_string());
         assert!(error.contains(want), "{text}: {error}");
         assert_eq!(error.is_empty(), want.is_empty(), "{text}: {error}");
         assert!(

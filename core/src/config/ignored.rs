@@ -462,7 +462,7 @@ mod tests {
         ];
         for (text, want) in rows {
             let found = values(&Config::parse(text).expect(text), &Allowed::default());
-            let warning = found.first().map(Ignored::to_string).unwrap_or_default();
+            let warning = found.first().map_or_default(Ignored::to_string);
             assert!(warning.contains(want), "{text}: {warning}");
             assert_eq!(warning.is_empty(), want.is_empty(), "{text}");
         }

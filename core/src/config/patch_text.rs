@@ -28,7 +28,7 @@ pub fn is_unread(spec: &TalosConfigPatchSpec) -> bool {
 /// [name-unknown-settings].
 pub fn allowed(annotations: &BTreeMap<String, String>) -> Allowed {
     let list = annotations.get(ALLOW_UNKNOWN);
-    list.map(|list| Allowed::named(list)).unwrap_or_default()
+    list.map_or_default(|list| Allowed::named(list))
 }
 
 /// Returns the unknown kinds and fields that any of these patches may have.

@@ -282,7 +282,7 @@ pub(crate) fn unknown_changes(
     rendered: &Config,
     concealed: &Concealed,
 ) -> Vec<RiskyChange> {
-    let mut old = current.map(Config::unknown_settings).unwrap_or_default();
+    let mut old = current.map_or_default(Config::unknown_settings);
     let mut changes: Vec<RiskyChange> = Vec::new();
     for new in rendered.unknown_settings() {
         if let Some(same) = old.iter().position(|old| *old == new) {
@@ -342,8 +342,7 @@ fn network_changes(
         .map(|document| document.to_string())
         .collect();
     let mut settings = Config::parse(&empty_documents.join("\n---\n"))
-        .map(|empty| concealed.diff(&empty, rendered))
-        .unwrap_or_default();
+        .map_or_default(|empty| concealed.diff(&empty, rendered));
     settings.retain(|setting| !setting.path.starts_with("document "));
     changed
         .into_iter()

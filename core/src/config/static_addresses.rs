@@ -194,11 +194,9 @@ fn vlan_addresses_without_prefix(config: &Config) -> Vec<IpAddr> {
 }
 
 fn interfaces(config: &Config) -> &[Value] {
-    find(config, MAIN, "/machine/network/interfaces")
-        .map(items)
-        .unwrap_or_default()
+    find(config, MAIN, "/machine/network/interfaces").map_or_default(items)
 }
 
 fn items(value: &Value) -> &[Value] {
-    value.as_array().map(Vec::as_slice).unwrap_or_default()
+    value.as_array().map_or_default(Vec::as_slice)
 }

@@ -43,11 +43,7 @@ pub struct LastChange {
 impl LastChange {
     /// Reads the status of a machine.
     pub fn of(machine: &TalosMachine) -> Self {
-        machine
-            .status
-            .as_ref()
-            .map(Self::in_status)
-            .unwrap_or_default()
+        machine.status.as_ref().map_or_default(Self::in_status)
     }
 
     /// Reads a status.

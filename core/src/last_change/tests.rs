@@ -22,8 +22,7 @@ fn part() -> impl Strategy<Value = Part> {
         digest(),
     )
         .prop_map(|(path, place, before, after)| {
-            let hex =
-                |value: Option<u64>| value.map(|value| format!("{value:x}")).unwrap_or_default();
+            let hex = |value: Option<u64>| value.map_or_default(|value| format!("{value:x}"));
             Part::parse(&format!("{path} {place:x} {}>{}", hex(before), hex(after)))
                 .expect("a part")
         })

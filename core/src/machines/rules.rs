@@ -517,7 +517,7 @@ fn stage(facts: &Facts, settings: &Settings) -> Option<Hold> {
 /// During a reboot, the machine is expected to be unready.
 fn failed_trial(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let problem = facts.running().and_then(|seen| seen.health.problem());
-    let problem = problem.map(|it| format!(": {it}")).unwrap_or_default();
+    let problem = problem.map_or_default(|it| format!(": {it}"));
     let has_defect = facts
         .running()
         .is_some_and(|seen| seen.health.defect.is_some());

@@ -114,8 +114,7 @@ fn has_talos_cluster(block: &Block) -> bool {
         .all(|name| is_valid_patch(json!({"cluster": null, name: null})));
     let mut fields = cluster
         .children()
-        .map(|children| names(&children))
-        .unwrap_or_default();
+        .map_or_default(|children| names(&children));
     fields.retain(|name| name != "id" && name != "$patch");
     let has_talos_field = fields
         .iter()

@@ -186,8 +186,7 @@ pub(super) fn report_progress(facts: &OperationFacts, mut draft: Draft, next: Ne
     }
     let namespace = operation.metadata.namespace.as_deref();
     let full_result = planner(&operation.spec, draft.stage())
-        .map(|planner| planner.result(draft.machines(), namespace))
-        .unwrap_or_default();
+        .map_or_default(|planner| planner.result(draft.machines(), namespace));
     let mut result = shorten(&full_result, 2 * LINE_MAX);
     if let Some(warning) = missing_control_plane(facts) {
         result = format!("{result}. {warning}");
@@ -217,13 +216,8 @@ fn missing_control_plane(facts: &OperationFacts) -> Option<&'static str> {
 fn set_progress(facts: &OperationFacts, mut draft: Draft) -> Draft {
     let spec = &facts.operation.spec;
     let kind = Kind::of(spec);
-    let steps = planner(spec, draft.stage())
-        .map(|planner| planner.steps())
-        .unwrap_or_default();
-    let prefix = draft
-        .stage()
-        .map(|stage| format!("{stage}: "))
-        .unwrap_or_default();
+    let steps = planner(spec, draft.stage()).map_or_default(|planner| planner.steps());
+    let prefix = draft.stage().map_or_default(|stage| format!("{stage}: "));
     let entries = draft.machines();
     let describe_step = |entry: &MachineOperationStatus| {
         let step = steps

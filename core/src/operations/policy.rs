@@ -204,8 +204,7 @@ pub fn decide(
     let mut handled = cluster
         .status
         .as_ref()
-        .map(|status| status.automatic_upgrades.clone())
-        .unwrap_or_default();
+        .map_or_default(|status| status.automatic_upgrades.clone());
     let joined: Vec<_> = machines
         .iter()
         .copied()

@@ -322,7 +322,7 @@ fn record_0067_the_condition_removal_says_what_a_removal_waits_for() {
         snapshot.operation.status = Some(reported(plan));
         let machine = &snapshot.machines[0];
         let changed = with_removal_condition(machine, &snapshot.operation, snapshot.now);
-        let conditions = changed.map(|status| status.conditions).unwrap_or_default();
+        let conditions = changed.map_or_default(|status| status.conditions);
         let reason = conditions.first().map(|one| one.reason.as_str());
         assert_eq!(reason, want, "{kind:?}");
     }

@@ -294,8 +294,7 @@ fn activity_of(
     };
     if let Some(time) = stopped_at {
         let user = Requester::of(&operation.metadata)
-            .map(|requester| format!(" by {}", requester.in_words()))
-            .unwrap_or_default();
+            .map_or_default(|requester| format!(" by {}", requester.in_words()));
         let when = minute(time.0);
         let lacks_response = request.is_shutdown() && entry.accepted_at.is_none();
         let message = if lacks_response {
@@ -326,8 +325,7 @@ fn activity_of(
         let step = entry
             .step
             .as_ref()
-            .map(|step| format!(": {}", step_label(&operation.spec, step)))
-            .unwrap_or_default();
+            .map_or_default(|step| format!(": {}", step_label(&operation.spec, step)));
         let message = format!("Operation {name} is in progress{step}");
         return Some(Activity::InProgress {
             message,

@@ -215,9 +215,7 @@ impl ClusterDigest {
                     dead_members::describe(dead),
                 )
             }),
-            dead_member_advice: dead
-                .map(|dead| dead_members::advice(dead, cluster))
-                .unwrap_or_default(),
+            dead_member_advice: dead.map_or_default(|dead| dead_members::advice(dead, cluster)),
             own: assess_by_conditions(cluster).or_else(|| etcd_alarm(cluster)),
             has_old_format: cluster
                 .status
@@ -258,8 +256,7 @@ impl ClusterDigest {
             full_nodes: cluster
                 .status
                 .as_ref()
-                .map(|status| status.disk_pressure_nodes.clone())
-                .unwrap_or_default(),
+                .map_or_default(|status| status.disk_pressure_nodes.clone()),
             tool: Tool::of(&cluster.metadata),
         }
     }

@@ -184,9 +184,7 @@ impl MachineDigest {
         let running = Running::of(machine);
         let own = assess_by_status(machine);
         Self {
-            cluster: cluster
-                .map(|reference| reference.name.clone())
-                .unwrap_or_default(),
+            cluster: cluster.map_or_default(|reference| reference.name.clone()),
             label: label.map_or_else(|| machine.name_any(), str::to_owned),
             node: machine.node_name().map(str::to_owned),
             is_approved: machine.is_approved(),

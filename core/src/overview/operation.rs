@@ -131,7 +131,7 @@ pub(super) fn has_remarks(operation: &TalosOperation) -> bool {
 /// Returns the phase of an operation.
 pub fn phase(operation: &TalosOperation) -> OperationPhase {
     let status = operation.status.as_ref();
-    status.map(|status| status.phase).unwrap_or_default()
+    status.map_or_default(|status| status.phase)
 }
 
 /// Returns the reason why a step failed, while the operation is paused because of it. Without a reason, it waits for something else and

@@ -75,9 +75,7 @@ impl ApprovedMachine {
                 .clone()
                 .or(node_name)
                 .unwrap_or_else(|| machine.name_any()),
-            cluster: cluster
-                .map(|cluster| cluster.name.clone())
-                .unwrap_or_default(),
+            cluster: cluster.map_or_default(|cluster| cluster.name.clone()),
             sign,
             elsewhere,
         })

@@ -138,8 +138,7 @@ pub fn result(request: &MachineReclaim, node: &str) -> String {
     let elsewhere = status
         .and_then(|status| status.progress.as_ref())
         .and_then(|progress| progress.returned_address.as_ref())
-        .map(|address| format!(" at {address}"))
-        .unwrap_or_default();
+        .map_or_default(|address| format!(" at {address}"));
     let member = status
         .and_then(|status| Some((status.reset.as_ref()?, status.inspection.as_ref()?)))
         .and_then(|(reset, seen)| member_left(reset.graceful, seen));

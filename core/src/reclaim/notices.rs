@@ -44,14 +44,11 @@ pub fn notices(
 }
 
 fn phase_notice(new: &MachineReclaimStatus, requester: Option<&str>) -> Option<Notice> {
-    let asked = requester
-        .map(|name| format!("; requested by {name}"))
-        .unwrap_or_default();
+    let asked = requester.map_or_default(|name| format!("; requested by {name}"));
     let uuid = new
         .inspection
         .as_ref()
-        .map(|seen| seen.identity.uuid.clone())
-        .unwrap_or_default();
+        .map_or_default(|seen| seen.identity.uuid.clone());
     let result = new.result.clone().unwrap_or_default();
     let ended = new
         .conditions
@@ -113,8 +110,7 @@ pub fn deletion(request: &MachineReclaim) -> Option<Notice> {
     let at = record.recorded_at.as_ref().map(|at| at.0.to_string());
     let left = status.inspection.as_ref().and_then(name_of);
     let left = left
-        .map(|name| format!(" Its Kubernetes Node remains: kubectl delete node {name}"))
-        .unwrap_or_default();
+        .map_or_default(|name| format!(" Its Kubernetes Node remains: kubectl delete node {name}"));
     let note = format!(
         "the reset of machine {} ({}) was recorded at {}; deleting the request does not stop it, and Ichor no longer watches the machine.{left}",
         record.identity.uuid,

@@ -176,10 +176,7 @@ impl Health {
                 "the kubelet has not reported to Kubernetes since the machine booted".to_owned(),
             ),
             Node::NotReady(why) => {
-                let suffix = why
-                    .as_ref()
-                    .map(|why| format!(": {why}"))
-                    .unwrap_or_default();
+                let suffix = why.as_ref().map_or_default(|why| format!(": {why}"));
                 Some(format!("the Kubernetes Node is not ready{suffix}"))
             }
         };

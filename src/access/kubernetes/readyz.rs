@@ -54,7 +54,6 @@ async fn get_readyz(client: &Client) -> Result<Answer, kube::Error> {
     let body = Limited::new(response.into_body(), BODY_BYTES_MAX)
         .collect()
         .await
-        .map(Collected::to_bytes)
-        .unwrap_or_default();
+        .map_or_default(Collected::to_bytes);
     Ok(Answer::of_response(status, &String::from_utf8_lossy(&body)))
 }

@@ -181,7 +181,7 @@ pub(super) fn describe(place: &str, error: &object_store::Error) -> StoreError {
     let first: &(dyn Error + 'static) = error;
     let causes = || std::iter::successors(Some(first), |cause| (*cause).source());
     let text = error.to_string();
-    let root = causes().last().map(ToString::to_string).unwrap_or_default();
+    let root = causes().last().map_or_default(ToString::to_string);
     let word_after = |marker: &str| {
         let (_, rest) = text.split_once(marker)?;
         let word = rest

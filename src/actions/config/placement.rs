@@ -156,8 +156,7 @@ impl Placed {
         let reason = Credential::first_in(&spec.patch)
             .as_ref()
             .map(CredentialKind::to_string)
-            .map(|found| format!(", because it has {found}"))
-            .unwrap_or_default();
+            .map_or_default(|found| format!(", because it has {found}"));
         Some(format!("The text is stored in Secret {name}{reason}."))
     }
 }

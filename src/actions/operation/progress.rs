@@ -146,7 +146,7 @@ fn subject(operation: &TalosOperation) -> String {
     let spec = &operation.spec;
     let status = operation.status.as_ref();
     let from = status.and_then(|status| status.from_version.as_ref());
-    let from = from.map(|from| format!("{from} → ")).unwrap_or_default();
+    let from = from.map_or_default(|from| format!("{from} → "));
     let kind = kind_name(spec.kind);
     match operation.replaced_hostname().or(about(operation)) {
         Some(about) => format!("{kind} {from}{about}"),

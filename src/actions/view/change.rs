@@ -32,7 +32,7 @@ pub async fn machine_view_with_change(
     let namespace = machine.namespace().unwrap_or_default();
     let events: Api<Event> = Api::namespaced(client.clone(), &namespace);
     let listed = bounded("reading the Events", events.list(&about)).await;
-    let events = listed.map(|listed| listed.items).unwrap_or_default();
+    let events = listed.map_or_default(|listed| listed.items);
 
     let status = machine.status.as_ref();
     let ready = status.and_then(|status| find(&status.conditions, READY));

@@ -48,8 +48,6 @@ pub async fn direct_view(connection: Connection, namespace: &str) -> Result<View
     }
     rows.extend(vitals_rows(&vitals, clock::now()));
     let failing = failing_service_hint(&vitals, &format!("{address} --talosconfig FILE"));
-    let next = failing
-        .map(|step| step.sentence(namespace))
-        .unwrap_or_default();
+    let next = failing.map_or_default(|step| step.sentence(namespace));
     Ok(View { rows, next })
 }

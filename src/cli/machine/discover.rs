@@ -99,7 +99,7 @@ fn report(found: &Found, cluster: &TalosCluster, added: Option<NodeAddress>) -> 
     let notes = notes.map(|note| Line::step(Label::Warning, note.as_str()));
     let mut lines: Vec<_> = found.pending.iter().map(machine).chain(notes).collect();
     if found.pending.is_empty() {
-        let at = added.map(|it| format!(" at {it}")).unwrap_or_default();
+        let at = added.map_or_default(|it| format!(" at {it}"));
         let text = format!("no machine{at} is waiting for approval");
         lines.push(Line::step(Label::Done, text));
     }

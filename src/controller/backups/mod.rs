@@ -445,7 +445,6 @@ impl Reported for TalosEtcdBackup {
     fn notices(old: Option<&TalosEtcdBackupStatus>, new: &Self) -> Vec<Notice> {
         new.status
             .as_ref()
-            .map(|new| backup::notices(old, new))
-            .unwrap_or_default()
+            .map_or_default(|new| backup::notices(old, new))
     }
 }

@@ -506,6 +506,6 @@ impl Reported for TalosCluster {
 
     fn notices(old: Option<&TalosClusterStatus>, new: &Self) -> Vec<Notice> {
         let new = new.status.as_ref();
-        new.map(|new| notices(old, new)).unwrap_or_default()
+        new.map_or_default(|new| notices(old, new))
     }
 }

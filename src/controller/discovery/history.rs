@@ -28,7 +28,7 @@ impl History {
     pub fn begin(&self, cluster: &str, settings: &Discovery, addresses: &HashSet<IpAddr>) {
         let mut all = self.lock();
         let before = all.remove(cluster);
-        let mut reported = before.map(|entry| entry.reported).unwrap_or_default();
+        let mut reported = before.map_or_default(|entry| entry.reported);
         reported.retain(|address, _| addresses.contains(address));
         let entry = Entry {
             settings: settings.clone(),

@@ -35,7 +35,7 @@ pub async fn settle(
 ) -> anyhow::Result<Option<Finding>> {
     let (place, seen) = (round.place(address), sighting(machine));
     let key = Key::uuid(&seen.identity);
-    let mut known = key.map(|key| context.stored.find(&key)).unwrap_or_default();
+    let mut known = key.map_or_default(|key| context.stored.find(&key));
     for _ in 0..ATTEMPTS {
         if known.iter().any(|machine| !machine.is_complete()) {
             // This version cannot read its TalosMachine [isolate-undecodable-objects].

@@ -84,9 +84,7 @@ pub fn add(args: &Args, metrics: &Metrics, manager: &mut Manager, services: &Arc
     manager.wake_on::<TalosMachine>(&waker, has_new_verdict, move |machine| {
         let cluster = machine.spec.cluster_ref.as_ref();
         let judged = cluster.filter(|_| ChangeState::of(machine).is_judged());
-        judged
-            .map(|cluster| waiting(&all, cluster))
-            .unwrap_or_default()
+        judged.map_or_default(|cluster| waiting(&all, cluster))
     });
     let all = machines.clone();
     manager.wake_on::<TalosMachine>(&waker, affects_others, move |machine| {
@@ -252,6 +250,6 @@ impl Reported for TalosMachine {
 
     fn notices(old: Option<&TalosMachineStatus>, new: &Self) -> Vec<Notice> {
         let new = new.status.as_ref();
-        new.map(|new| notices(old, new)).unwrap_or_default()
+        new.map_or_default(|new| notices(old, new))
     }
 }

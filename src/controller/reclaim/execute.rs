@@ -143,7 +143,7 @@ async fn publish(context: &Context, old: &MachineReclaim, new: &MachineReclaim) 
     status::publish(&context.events, old, new).await;
     let phase = |request: &MachineReclaim| {
         let status = request.status.as_ref();
-        status.map(|status| status.phase).unwrap_or_default()
+        status.map_or_default(|status| status.phase)
     };
     if phase(new).is_final() && !phase(old).is_final() {
         context.first_seen.forget(&purpose(new).uid);

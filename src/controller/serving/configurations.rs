@@ -38,7 +38,7 @@ impl Read {
             .map(|one| &one.client_config);
         mutating.chain(validating).map(|config| {
             let bundle = config.ca_bundle.as_ref();
-            bundle.map(|bundle| bundle.0.as_slice()).unwrap_or_default()
+            bundle.map_or_default(|bundle| bundle.0.as_slice())
         })
     }
 

@@ -176,6 +176,6 @@ impl Reported for TalosStorage {
 
     fn notices(old: Option<&TalosStorageStatus>, new: &Self) -> Vec<Notice> {
         let new = new.status.as_ref();
-        new.map(|new| notices(old, new)).unwrap_or_default()
+        new.map_or_default(|new| notices(old, new))
     }
 }

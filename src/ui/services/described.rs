@@ -61,8 +61,7 @@ fn appointment(appointment: Appointment) -> api::Appointment {
         operation: appointment.operation.unwrap_or_default(),
         time: appointment
             .not_before
-            .map(|time| time.to_string())
-            .unwrap_or_default(),
+            .map_or_default(|time| time.to_string()),
         when: visible(&appointment.when),
         ..Default::default()
     }

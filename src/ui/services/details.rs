@@ -166,15 +166,12 @@ async fn common_details<K: Namespaced>(client: &Client, object: &K) -> GetObject
         Api::namespaced(client.clone(), &object.namespace().unwrap_or_default());
     let mut events = bounded("reading the Events", event_api.list(&params))
         .await
-        .map(|list| list.items)
-        .unwrap_or_default();
+        .map_or_default(|list| list.items);
     events.sort_by_key(|event| std::cmp::Reverse(discovery::time(event)));
     let event = |event: &Event| api::Event {
         reason: visible(event.reason.as_deref().unwrap_or_default()),
         message: escape_lines(event.message.as_deref().unwrap_or_default()).into_owned(),
-        time: discovery::time(event)
-            .map(|timestamp| timestamp.to_string())
-            .unwrap_or_default(),
+        time: discovery::time(event).map_or_default(|timestamp| timestamp.to_string()),
         warning: event.type_.as_deref() == Some("Warning"),
         ..api::Event::default()
     };

@@ -156,7 +156,7 @@ async fn next_batch(
 }
 
 fn vitals_message(vitals: Vitals) -> api::WatchMachineResponse {
-    let time = |time: Option<Timestamp>| time.map(|time| time.to_string()).unwrap_or_default();
+    let time = |time: Option<Timestamp>| time.map_or_default(|time| time.to_string());
     let usage = |size: u64, available: u64| api::Usage {
         size,
         used: size.saturating_sub(available),

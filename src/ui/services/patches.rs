@@ -38,10 +38,7 @@ impl api::PatchService for Ui {
         // `request.base` is the digest of the spec that the user opened, or empty for a new patch.
         // The resource version would report false conflicts, because the controller writes the
         // status at any time.
-        let stored_digest = stored
-            .as_ref()
-            .map(|patch| digest(&patch.spec))
-            .unwrap_or_default();
+        let stored_digest = stored.as_ref().map_or_default(|patch| digest(&patch.spec));
         if stored_digest != request.base {
             return Err(ConnectError::aborted(if request.base.is_empty() {
                 format!("A patch named {name} exists. Choose another name.")

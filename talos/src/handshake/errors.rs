@@ -73,7 +73,7 @@ impl Attempt<'_> {
             Kind::Closed,
             "closes every connection after the TLS handshake without a reason: it may be shutting down",
         )
-        .with_remote(fault.map(ToString::to_string).unwrap_or_default())
+        .with_remote(fault.map_or_default(ToString::to_string))
     }
 
     /// A handshake without a server certificate, which rustls does not allow.

@@ -115,7 +115,7 @@ fn used(
     let disks = disks.into_iter().filter(physical);
     let use_of = |disk: Disk| {
         let volumes = on_disk.get(disk.device.trim_start_matches("/dev/"));
-        let volumes = volumes.map(Vec::as_slice).unwrap_or_default();
+        let volumes = volumes.map_or_default(Vec::as_slice);
         HardwareDisk {
             boot_medium: volumes.iter().any(|volume| is_installer(volume)),
             member: members.contains(&disk.device),

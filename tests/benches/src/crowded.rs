@@ -70,7 +70,7 @@ pub fn tables(crowded: &Crowded) -> [Table; 3] {
 fn latency(series: &[Series]) -> Table {
     let mut summary = Vec::new();
     let mut rows = Vec::new();
-    for pair in series.chunks_exact(2) {
+    for pair in series.as_chunks::<2>().0 {
         let (without, with) = (&pair[0], &pair[1]);
         let rate = thousands(without.rate.unwrap_or_default());
         let ratio = with.p99() / without.p99();

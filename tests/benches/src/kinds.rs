@@ -77,9 +77,7 @@ fn side(measured: &Measured, name: &str) -> Side {
         rate: peak.map_or(f64::NAN, Series::rate),
         per_core: peak.map_or(f64::NAN, |peak| peak.median(|run| run.per_core)),
         p99: rated.map_or(f64::NAN, Series::p99),
-        requests: peak
-            .map(|peak| per_creation(&peak.runs))
-            .unwrap_or_default(),
+        requests: peak.map_or_default(|peak| per_creation(&peak.runs)),
     }
 }
 

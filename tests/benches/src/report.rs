@@ -198,9 +198,7 @@ fn peaks(title: &str, measured: &Measured) -> Table {
             thousands(one.rate()),
             thousands(its),
             format!("{:.2}", base / its),
-            memory(one.name)
-                .map(|peak| format!("{peak:.0}"))
-                .unwrap_or_default(),
+            memory(one.name).map_or_default(|peak| format!("{peak:.0}")),
         ]
     });
     Table {

@@ -207,8 +207,7 @@ impl Controller {
             .context("no status line")?;
         let body = answer
             .split_once("\r\n\r\n")
-            .map(|(_, body)| body.to_owned())
-            .unwrap_or_default();
+            .map_or_default(|(_, body)| body.to_owned());
         Ok((code, body))
     }
 

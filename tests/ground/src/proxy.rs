@@ -99,7 +99,7 @@ impl Seen {
             rest.drain(..2);
         }
         let resource = rest.first().copied().unwrap_or_default();
-        let sub = rest.get(2).map(|sub| format!("/{sub}")).unwrap_or_default();
+        let sub = rest.get(2).map_or_default(|sub| format!("/{sub}"));
         let phase = self.json()["status"]["phase"]
             .as_str()
             .map(|phase| format!(" ({phase})"));

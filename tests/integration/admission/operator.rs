@@ -204,8 +204,7 @@ fn forbidden_changes(machine: &str) -> Vec<(Value, &'static str)> {
     with_owner["metadata"] = owner()["metadata"].clone();
     let swapped = machine
         .parse::<ichor_crds::SystemUuid>()
-        .map(|uuid| uuid.swapped().to_string())
-        .unwrap_or_default();
+        .map_or_default(|uuid| uuid.swapped().to_string());
     vec![
         (spec(json!({"approval": "Rejected"})), NO_APPROVE),
         (spec(json!({"approval": "Pending"})), NO_APPROVE),

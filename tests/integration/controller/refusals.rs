@@ -379,10 +379,7 @@ async fn local_addresses_are_dialled_only_if_allowed() -> Result<()> {
     let orphan = cluster.node("orphan-1")?;
     let alice = operator(&plane, "alice").await?;
     let refused = Request::create(&alice, orphan.address(), "local").await;
-    let text = refused
-        .err()
-        .map(|error| error.to_string())
-        .unwrap_or_default();
+    let text = refused.err().map_or_default(|error| error.to_string());
     ensure!(
         text.contains("spec.address: Invalid value") && text.contains("--allow-local-addresses"),
         "{text}"

@@ -581,8 +581,8 @@ async fn a_service_that_is_deleted_as_advised_is_created_again(home: &Home) -> R
     let path = plugins(&kubectl)?;
     let mut shell = tokio::process::Command::new("/bin/sh");
     shell.env("PATH", path.path());
-    let deleted = kubectl.exec(shell, &["-c", advice], "").await?;
-    ensure!(deleted.ok, "{advice}: {deleted:?}");
+    let pasted = kubectl.exec(shell, &["-c", advice], "").await?;
+    ensure!(pasted.ok, "{advice}: {pasted:?}");
     let name = upgrade.name_any();
     let resumed = home
         .ichor(&format!("operation resume {name} --watch"))

@@ -173,7 +173,7 @@ impl Target {
 
 fn phase(operation: &TalosOperation) -> OperationPhase {
     let status = operation.status.as_ref();
-    status.map(|status| status.phase).unwrap_or_default()
+    status.map_or_default(|status| status.phase)
 }
 
 fn failure(operation: &TalosOperation) -> Option<&str> {

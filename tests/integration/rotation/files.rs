@@ -239,7 +239,7 @@ async fn only_the_client_certificate_of_the_api_server_is_accepted() -> Result<(
     let replica = fleet.replicas(1).await?.remove(0);
     eventually("the API server to be rejected", async || {
         let refused = requests.create(&dry, &request).await.err();
-        let refused = refused.map(|error| error.to_string()).unwrap_or_default();
+        let refused = refused.map_or_default(|error| error.to_string());
         Ok(refused.contains("failed calling webhook").then_some(()))
     })
     .await?;

@@ -90,10 +90,7 @@ impl Fleet {
     pub async fn stored(&self, key: &str) -> Result<Vec<u8>> {
         let secret = self.secrets().get_opt(SECRET).await?;
         let data = secret.and_then(|secret| secret.data).unwrap_or_default();
-        Ok(data
-            .get(key)
-            .map(|value| value.0.clone())
-            .unwrap_or_default())
+        Ok(data.get(key).map_or_default(|value| value.0.clone()))
     }
 
     /// Returns the bundle that all webhooks of both configurations have. Fails if they differ.
@@ -120,7 +117,7 @@ pub async fn bundle(client: &kube::Client) -> Result<Vec<u8>> {
     let configs = mutating
         .map(|one| one.client_config)
         .chain(validating.map(|one| one.client_config));
-    let mut bundles = configs.map(|config| config.ca_bundle.map(|b| b.0).unwrap_or_default());
+    let mut bundles = configs.map(|config| config.ca_bundle.map_or_default(|b| b.0));
     let first = bundles.next().context("a webhook")?;
     ensure!(bundles.all(|other| other == first), "the webhooks differ");
     Ok(first)

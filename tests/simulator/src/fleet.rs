@@ -336,8 +336,7 @@ impl Fleet {
         let id = self.cluster(cluster)?.bundle.cluster_id().to_owned();
         Ok(lock(&self.shared.etcd)
             .get(&id)
-            .map(|etcd| etcd.members().to_vec())
-            .unwrap_or_default())
+            .map_or_default(|etcd| etcd.members().to_vec()))
     }
 
     /// Sets the source of a cluster's snapshots, which also receives its recoveries.

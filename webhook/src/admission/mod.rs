@@ -287,8 +287,8 @@ fn remember<K: AdmissionKind>(state: &WebhookState, facts: &Facts<K>, object: Ob
         return;
     }
     let spec = facts.spec();
-    let fields = spec.map(K::spec_fields).unwrap_or_default();
-    let values = spec.map(K::compared_values).unwrap_or_default();
+    let fields = spec.map_or_default(K::spec_fields);
+    let values = spec.map_or_default(K::compared_values);
     let values = values.iter().map(|(field, value)| (*field, value.as_str()));
     let fields = [ANY, ("metadata.name", facts.name.as_str())]
         .into_iter()
@@ -372,7 +372,7 @@ fn collect_facts<K: AdmissionKind>(
 ) -> Result<Facts<K>, String> {
     let unreadable = |what: &'static str| move |error| format!("cannot read {what}: {error}");
     let ichor_annotations =
-        |stored: Option<&Stored<'_>>| stored.map(Stored::ichor_annotations).unwrap_or_default();
+        |stored: Option<&Stored<'_>>| stored.map_or_default(Stored::ichor_annotations);
     let (annotations, old_annotations) =
         (ichor_annotations(object.or(old)), ichor_annotations(old));
     let is_started = copies::is_started(&annotations, &old_annotations);
@@ -419,7 +419,7 @@ fn collect_facts<K: AdmissionKind>(
     };
     let created = object.filter(|_| K::IS_ACTION && old.is_none());
     let changed = object.filter(|_| !matches!(change, Change::Metadata));
-    let mut blank_fields = changed.map(Stored::blank_fields).unwrap_or_default();
+    let mut blank_fields = changed.map_or_default(Stored::blank_fields);
     if let (Some(object), None) = (object, old) {
         blank_fields.extend(object.emptied_targets());
     }
@@ -445,10 +445,10 @@ fn collect_facts<K: AdmissionKind>(
         retried,
         applied_annotations: applied_annotations.unwrap_or_default(),
         blank_fields,
-        old_blank_fields: compared.map(Stored::blank_fields).unwrap_or_default(),
+        old_blank_fields: compared.map_or_default(Stored::blank_fields),
         is_restored: old.is_none() && object.is_some_and(is_in_use),
         is_exported: old.is_none() && object.is_some_and(Stored::is_exported),
-        labels: object.map(Stored::labels).unwrap_or_default(),
+        labels: object.map_or_default(Stored::labels),
         relabels: object
             .zip(old)
             .is_some_and(|(object, old)| !object.same_labels(old)),

@@ -169,7 +169,7 @@ impl<'a> Stored<'a> {
         }
         let spec: Value = serde_json::from_str(spec).unwrap_or_default();
         let file: Value = serde_json::from_str(file).unwrap_or_default();
-        let mut applied = file.get("spec").map(blank::fields).unwrap_or_default();
+        let mut applied = file.get("spec").map_or_default(blank::fields);
         // The file is outdated if somebody has filled the field in another way.
         applied.retain(|path| blank::is_absent(&spec, path));
         // The file names the field itself, and the spec only its emptied parent.

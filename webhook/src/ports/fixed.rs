@@ -38,7 +38,7 @@ impl<K: InPart + Sync + Selectable> FixedCache<K> {
 
 impl<K: InPart + Selectable> CachedObject<K> {
     fn new(object: Parsed<K>) -> Self {
-        let status = object.status().map(K::status_fields).unwrap_or_default();
+        let status = object.status().map_or_default(K::status_fields);
         let fields = K::spec_fields(object.spec())
             .into_iter()
             .chain(status)

@@ -52,8 +52,7 @@ pub(crate) fn encryption(facts: &Facts<TalosStorage>) -> Vec<FieldError> {
     };
     let stored = facts
         .old()
-        .map(|old| blank_encryptions(old, &facts.old_blank_fields))
-        .unwrap_or_default();
+        .map_or_default(|old| blank_encryptions(old, &facts.old_blank_fields));
     let why =
         "is empty, so the volume would not be encrypted; fill it in, or remove it if you mean that";
     blank_encryptions(spec, &facts.blank_fields)

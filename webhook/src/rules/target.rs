@@ -198,7 +198,7 @@ mod tests {
         ] {
             let target = target(json!({"selector": selector}));
             let errors = labels(Some(&target));
-            let message = errors.first().map(ToString::to_string).unwrap_or_default();
+            let message = errors.first().map_or_default(ToString::to_string);
             assert!(
                 message.starts_with(want) || (!want.is_empty() && message.contains(want)),
                 "{message}"

@@ -126,11 +126,7 @@ impl Rules {
 /// duration as a number of seconds.
 fn add_functions(context: &mut Context<'_, '_>) -> Result<(), DeclarationError> {
     let url_getter = |part: fn(&Uri) -> &str| {
-        move |This(url): This<Text>| {
-            url.parse()
-                .map(|uri| part(&uri).to_owned())
-                .unwrap_or_default()
-        }
+        move |This(url): This<Text>| url.parse().map_or_default(|uri| part(&uri).to_owned())
     };
     context.add_function("isIP", |text: Text| text.parse().is_ok_and(is_canonical))?;
     context.add_function("isCIDR", |text: Text| {

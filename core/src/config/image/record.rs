@@ -22,7 +22,7 @@ pub fn update_record(
     install: &InstallSettings,
 ) {
     let source = Source::of(&machine.spec, cluster).ok().flatten();
-    let source_identity = source.map(|source| source.identity()).unwrap_or_default();
+    let source_identity = source.map_or_default(|source| source.identity());
     let ignores_arguments = machine.status.as_ref().and_then(|status| {
         let version = status.talos_version.as_deref()?;
         let ignores = install.ignores_image_args(version, status.running_image.as_deref()?);
@@ -32,8 +32,7 @@ pub fn update_record(
     // The numbers here and below limit the size of the status.
     let repeated = machine
         .running_image()
-        .map(running_arguments)
-        .unwrap_or_default()
+        .map_or_default(running_arguments)
         .into_iter()
         .filter(|argument| install.adds(argument))
         .filter_map(|argument| field(&argument, 256))

@@ -41,7 +41,7 @@ pub fn shared_schematic(
             }
         }
     }
-    Ok(first.map(|(_, shared)| shared).unwrap_or_default())
+    Ok(first.map_or_default(|(_, shared)| shared))
 }
 
 /// Returns the schematic that a machine runs, if its content is known.

@@ -91,8 +91,7 @@ pub(super) fn describe(facts: &Facts, kind: ServerKind) -> String {
         }
         ServerKind::Time => {
             let names = time_server_names(facts)
-                .map(|names| format!(" ({names})"))
-                .unwrap_or_default();
+                .map_or_default(|names| format!(" ({names})"));
             format!(
                 "no time server of the machine responds any more{names}, so its next boot may hang"
             )

@@ -74,9 +74,7 @@ pub(crate) fn formerly_unknown_removals<'a>(
     facts: &Facts,
     update: &'a Update,
 ) -> Vec<&'a Difference> {
-    let formerly_unknown = updated_record(facts)
-        .map(|record| record.formerly_unknown)
-        .unwrap_or_default();
+    let formerly_unknown = updated_record(facts).map_or_default(|record| record.formerly_unknown);
     update
         .differences
         .iter()

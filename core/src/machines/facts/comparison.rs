@@ -98,7 +98,7 @@ impl Upkeep {
     /// Returns the same by the table and the dry run alone.
     pub(crate) fn known_effect(&self) -> Effect {
         let differences = self.update().map(|update| &update.differences);
-        let listed = effect(differences.map(Vec::as_slice).unwrap_or_default());
+        let listed = effect(differences.map_or_default(Vec::as_slice));
         let reboots = self.dry_run == Some(DryRun::NeedsReboot);
         if reboots {
             listed.max(Effect::Reboot)

@@ -66,7 +66,7 @@ pub(super) fn report(facts: &Facts, hold: Option<&Hold>, runs: bool) -> TalosMac
     if tries::is_given_up(facts) {
         status.network_try = None;
     }
-    status.awaiting_acceptance = hold.map(|hold| hold.awaits.clone()).unwrap_or_default();
+    status.awaiting_acceptance = hold.map_or_default(|hold| hold.awaits.clone());
     // Ignore readings that came from a different machine.
     if facts.identity().is_some_and(|seen| is_same(machine, seen)) {
         let had_joined = status.node_name.is_some();

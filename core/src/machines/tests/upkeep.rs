@@ -14,7 +14,7 @@ pub(super) const ENV: &str = "machine: {env: {A: b}}";
 pub(super) fn objects(machine: &TalosMachine, patch: &str) -> Objects {
     let spec = json!({"clusterRef": {"name": "prod"}, "patch": patch});
     let spec = serde_json::from_value(spec).expect("a spec");
-    let patch = Some(TalosConfigPatch::new("p", spec)).filter(|_| !patch.is_empty());
+    let patch = (!patch.is_empty()).then(|| TalosConfigPatch::new("p", spec));
     Objects {
         machine: machine.clone(),
         cluster: cluster(),

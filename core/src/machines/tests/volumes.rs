@@ -35,8 +35,7 @@ fn message(facts: &Facts) -> String {
     let mut conditions = reported(facts).status.conditions.into_iter();
     conditions
         .find(|one| one.type_ == VOLUME_FAILED)
-        .map(|one| one.message)
-        .unwrap_or_default()
+        .map_or_default(|one| one.message)
 }
 
 #[test]

@@ -65,7 +65,7 @@ pub(super) fn step<'a>(facts: &'a Facts, is_healthy: bool, settings: &Settings) 
     match change(facts, settings) {
         Step::Nothing | Step::Wait(_) if is_healthy => {
             let problem = facts.running().and_then(|seen| seen.health.problem());
-            let problem = problem.map(|it| format!(": {it}")).unwrap_or_default();
+            let problem = problem.map_or_default(|it| format!(": {it}"));
             wait(&format!(
                 "the machine has rebooted, and must remain ready before others follow{problem}"
             ))
@@ -399,8 +399,7 @@ fn dry_run(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> 
         .objects
         .refused_patches
         .found()
-        .map(|names| in_patches(names))
-        .unwrap_or_default();
+        .map_or_default(|names| in_patches(names));
     let text = format!("Talos does not accept the configuration{patches}: {why}");
     Some(Hold::time(reason::DRY_RUN_FAILED, text, settings.recheck).with_outlook(outlook))
 }

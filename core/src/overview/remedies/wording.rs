@@ -20,6 +20,5 @@ pub(super) fn not_known_step() -> Step {
 /// Returns the words that send the user to Git, or an empty string if no tool applies the object.
 /// The tool would revert an edit that is made in the cluster [git-wins].
 pub(super) fn in_git(tool: Option<&Tool>) -> String {
-    tool.map(|tool| format!(" in Git, from which {} applies it", tool.name))
-        .unwrap_or_default()
+    tool.map_or_default(|tool| format!(" in Git, from which {} applies it", tool.name))
 }

@@ -162,7 +162,7 @@ pub(super) fn minimal_machine(
     let old = stored.map(|machine| &machine.spec);
     // Keep only the stored labels that a worker's kubelet may not set. Those are on the Node and
     // not in the configuration, so they cannot be derived from it.
-    let mut labels = old.map(|spec| spec.labels.clone()).unwrap_or_default();
+    let mut labels = old.map_or_default(|spec| spec.labels.clone());
     labels.retain(|key, _| member.role() == MachineRole::Worker && !kubelet_may_set(key));
     let spec = TalosMachineSpec {
         cluster_ref: Some(LocalReference::new(input.cluster)),
@@ -287,10 +287,7 @@ fn spec_network(member: &Member) -> Option<MachineNetwork> {
         .find(|mac| text.contains(*mac))?;
     let routes = link.routes.iter().map(|route| Route {
         network: route.destination.map(|destination| destination.to_string()),
-        gateway: route
-            .gateway
-            .map(|gateway| gateway.to_string())
-            .unwrap_or_default(),
+        gateway: route.gateway.map_or_default(|gateway| gateway.to_string()),
     });
     Some(MachineNetwork {
         interface: Some(mac.clone()),

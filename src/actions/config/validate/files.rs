@@ -198,7 +198,7 @@ fn is_template(path: &Path) -> bool {
 }
 
 /// Walks a folder in the order of the file names, and skips its hidden subfolders.
-fn walk(folder: WalkDir) -> impl Iterator<Item = walkdir::Result<DirEntry>> {
+fn walk(folder: WalkDir) -> impl Iterator<Item = Result<DirEntry, walkdir::Error>> {
     let is_entered =
         |entry: &DirEntry| entry.depth() == 0 || !is_hidden(entry.path()) || !entry.path().is_dir();
     folder

@@ -308,7 +308,7 @@ fn generator_path(entry: &str) -> &str {
 }
 
 fn items(list: &Value) -> &[Value] {
-    list.as_array().map(Vec::as_slice).unwrap_or_default()
+    list.as_array().map_or_default(Vec::as_slice)
 }
 
 fn pairs(map: &Value) -> Map<String, Value> {

@@ -20,8 +20,7 @@ pub(super) fn locate(document: &Document, message: &str) -> Option<Located> {
     let patch = document.value["spec"]["patch"].as_str()?;
     let allowed = document.value["metadata"]["annotations"][ALLOW_UNKNOWN]
         .as_str()
-        .map(Allowed::named)
-        .unwrap_or_default();
+        .map_or_default(Allowed::named);
     [
         Typos::of(patch).first(),
         Patch::parse_allowing(patch, &allowed).err(),

@@ -304,8 +304,7 @@ impl Recovery {
                 .conditions
                 .iter()
                 .find(|condition| condition.type_ == COMPLETE)
-                .map(|condition| condition.message.clone())
-                .unwrap_or_default();
+                .map_or_default(|condition| condition.message.clone());
             if self.state.is_completed() {
                 let copy = self.state.copy_path(&self.folder)?;
                 std::fs::remove_dir_all(&copy).with_context(|| {

@@ -222,6 +222,5 @@ fn with_trust_in_older(bundle: &str, older: Option<&[u8]>) -> Vec<u8> {
 fn line_suffix(error: &serde_saphyr::Error) -> String {
     error
         .location()
-        .map(|location| format!(" at line {}", location.line()))
-        .unwrap_or_default()
+        .map_or_default(|location| format!(" at line {}", location.line()))
 }

@@ -147,7 +147,7 @@ impl Approval {
     /// The settings being approved. Other users may have set some of them.
     pub fn rows(&self) -> Vec<Row> {
         let spec = &self.spec;
-        let role = spec.role.map(role_name).unwrap_or_default();
+        let role = spec.role.map_or_default(role_name);
         let cluster = spec.cluster_ref.as_ref();
         let cluster = cluster.map_or("", |cluster| cluster.name.as_str());
         let hostname = spec.hostname.as_deref().map(visible);

@@ -274,8 +274,7 @@ fn describe_cilium_upgrade(cluster: &TalosCluster, version: &str) -> String {
         "Ichor applies the chart of Cilium {version} with the values in TalosCluster {}.{}{}",
         cluster.name_any(),
         running
-            .map(|current| format!(" Cilium {} runs now. {restart}", visible(current)))
-            .unwrap_or_default(),
+            .map_or_default(|current| format!(" Cilium {} runs now. {restart}", visible(current))),
         if wanted == Some(version) {
             String::new()
         } else {

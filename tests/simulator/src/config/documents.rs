@@ -86,8 +86,7 @@ impl MachineConfig {
         let ca_certificate = pem(&machine["ca"]["crt"]);
         let accepted = machine["acceptedCAs"]
             .as_array()
-            .map(Vec::as_slice)
-            .unwrap_or_default();
+            .map_or_default(Vec::as_slice);
         let accepted = accepted.iter().filter_map(|ca| pem(&ca["crt"]));
         let role = if machine["type"] == "worker" {
             Role::Worker

@@ -303,6 +303,5 @@ fn id(resource: &pb::Resource) -> String {
     resource
         .metadata
         .as_ref()
-        .map(|metadata| metadata.id.clone())
-        .unwrap_or_default()
+        .map_or_default(|metadata| metadata.id.clone())
 }

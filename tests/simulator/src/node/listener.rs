@@ -84,8 +84,7 @@ impl Node {
             let extra = state
                 .config
                 .as_ref()
-                .map(|config| config.cert_sans.clone())
-                .unwrap_or_default();
+                .map_or_default(|config| config.cert_sans.clone());
             let names = tls::Names {
                 hostname: state.hostname(&self.machine),
                 address: state.address,
@@ -128,7 +127,7 @@ pub(super) async fn bind(address: SocketAddr) -> Result<TcpListener> {
     }
     Err(anyhow::anyhow!(
         "listening on {address}: {}",
-        last.map(|error| error.to_string()).unwrap_or_default()
+        last.map_or_default(|error| error.to_string())
     ))
 }
 
@@ -197,9 +196,7 @@ async fn handshake(
         .1
         .peer_certificates()
         .and_then(<[_]>::first);
-    let subject = certificate
-        .map(|der| tls::organizations(der))
-        .unwrap_or_default();
+    let subject = certificate.map_or_default(|der| tls::organizations(der));
     let certificate = certificate.map(|der| tls::serial(der));
     let number = node.connections.fetch_add(1, Ordering::Relaxed) + 1;
     serve(

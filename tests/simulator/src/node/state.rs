@@ -431,9 +431,7 @@ impl State {
     /// Returns the ID of its cluster, which is empty in maintenance mode.
     pub fn cluster_id(&self) -> String {
         let config = self.config.as_ref().or(self.persistent.as_ref());
-        config
-            .map(|config| config.cluster_id.clone())
-            .unwrap_or_default()
+        config.map_or_default(|config| config.cluster_id.clone())
     }
 
     /// Returns the active configuration as it was submitted.

@@ -262,8 +262,7 @@ async fn read(
     let text = |key: &str| {
         trailers
             .get(key)
-            .map(|value| value.to_str().unwrap().to_owned())
-            .unwrap_or_default()
+            .map_or_default(|value| value.to_str().unwrap().to_owned())
     };
     let code = text("grpc-status").parse()?;
     Ok(Outcome {

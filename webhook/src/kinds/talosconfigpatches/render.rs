@@ -49,7 +49,7 @@ fn new_typo(snapshot: &Snapshot, spec: &TalosConfigPatchSpec) -> Option<String> 
         return None;
     }
     let stored = snapshot.findings.source.old(&snapshot.facts);
-    let known = stored.map(|old| Typos::of(&old.patch)).unwrap_or_default();
+    let known = stored.map_or_default(|old| Typos::of(&old.patch));
     let typo = Typos::of(&spec.patch).first_added(&known)?;
     Some(match &spec.secret_ref {
         Some(secret) => format!("Secret {}: {typo}", secret.name),

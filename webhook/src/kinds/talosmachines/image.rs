@@ -41,7 +41,7 @@ pub(super) async fn denial(
     let permission = changes(facts).then(|| Permission {
         verb: "update",
         resource: TalosCluster::RESOURCE,
-        name: cluster.map(|it| it.name.clone()).unwrap_or_default(),
+        name: cluster.map_or_default(|it| it.name.clone()),
         action: "change spec.install.image of machines",
         role: "ichor-admin",
     });

@@ -78,7 +78,7 @@ pub(super) fn addresses_outside_networks(snapshot: &Snapshot) -> Vec<FieldError>
     // Addresses that were approved in this cluster are not checked again.
     let old = facts.old();
     let old = old.filter(|old| is_approved(old) && old.cluster_ref == spec.cluster_ref);
-    let known: HashSet<_> = old.map(given).unwrap_or_default().into_iter().collect();
+    let known: HashSet<_> = old.map_or_default(given).into_iter().collect();
     let new = given(spec).into_iter().filter(|one| !known.contains(one));
     let errors = new.filter_map(|(path, text)| {
         let address = text.split('/').next()?.parse::<NodeAddress>().ok()?;

@@ -258,7 +258,7 @@ fn permission(spec: &TalosOperationSpec) -> Option<Permission> {
     Some(Permission {
         verb: "wipe",
         resource: TalosMachine::RESOURCE,
-        name: kind.machine().map(machine_name).unwrap_or_default(),
+        name: kind.machine().map_or_default(machine_name),
         action,
         role: "ichor-admin",
     })

@@ -105,6 +105,5 @@ fn phase(operation: &TalosOperation) -> OperationPhase {
     operation
         .status
         .as_ref()
-        .map(|status| status.phase)
-        .unwrap_or_default()
+        .map_or_default(|status| status.phase)
 }

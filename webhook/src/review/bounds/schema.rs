@@ -55,7 +55,7 @@ pub(super) fn of(resource: &str) -> &'static Limits {
         let mut versions = crd_of(kind).into_iter().flat_map(|crd| crd.spec.versions);
         let version = versions.find(|version| version.name == VERSION);
         let schema = version.and_then(|version| version.schema?.open_api_v3_schema);
-        with_metadata(schema.as_ref().map(Limits::from).unwrap_or_default())
+        with_metadata(schema.as_ref().map_or_default(Limits::from))
     })
 }
 

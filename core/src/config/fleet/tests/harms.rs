@@ -73,10 +73,7 @@ fn refusals(old: &Objects, new: &Objects) -> [String; 2] {
 }
 
 fn error_text<T>(result: Result<T, ConfigurationError>) -> String {
-    result
-        .err()
-        .map(|error| error.to_string())
-        .unwrap_or_default()
+    result.err().map_or_default(|error| error.to_string())
 }
 
 #[test]

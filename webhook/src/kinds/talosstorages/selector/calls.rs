@@ -140,6 +140,6 @@ fn misused(at: usize, name: &str, on: Option<&Type>, given: &[Type]) -> Selector
     } else {
         given.join(" and ")
     };
-    let on = on.map(|on| format!(" on {on}")).unwrap_or_default();
+    let on = on.map_or_default(|on| format!(" on {on}"));
     SelectorError::new(at, format!("{name}(){on} does not accept {given}"))
 }

@@ -2,9 +2,7 @@ use super::*;
 use serde_json::json;
 
 fn found(text: &str) -> String {
-    Credential::first_in(text)
-        .map(|kind| kind.to_string())
-        .unwrap_or_default()
+    Credential::first_in(text).map_or_default(|kind| kind.to_string())
 }
 
 #[track_caller]
