@@ -88,8 +88,8 @@ impl Etcd {
 
     /// Adds a member. The first member of a new cluster votes at once. Any other starts as a learner with an empty hostname.
     ///
-    /// Talos first removes an old member with the same hostname. Since 1.14, it takes over an unnamed learner at its own address (read in
-    /// `services/etcd.go`). Returns `None` if etcd refuses the removal, has no quorum to grow, or has a learner or a member at the address.
+    /// Talos first removes an old member with the same hostname (read in `services/etcd.go`).
+    /// Returns `None` if etcd refuses the removal, has no quorum to grow, or has a learner or a member at the address.
     pub fn join(&mut self, node: &str, hostname: &str, address: IpAddr) -> Option<u64> {
         while let Some(old) = self
             .members
@@ -101,10 +101,8 @@ impl Etcd {
         if !self.may_grow() {
             return None;
         }
-        if let Some(member) = self.members.iter().find(|member| member.address == address) {
-            return (member.learner && member.hostname.is_empty()).then_some(member.id);
-        }
-        if self.members.iter().any(|member| member.learner) {
+        let blocks = |member: &Member| member.learner || member.address == address;
+        if self.members.iter().any(blocks) {
             return None;
         }
         let id = rand::random::<u64>() | 1;
@@ -120,6 +118,16 @@ impl Etcd {
         });
         self.index += 1;
         Some(id)
+    }
+
+    /// Returns the learner at this address that has never started. Only Talos 1.14 and later take it over.
+    pub fn unnamed_learner_at(&self, address: IpAddr) -> Option<u64> {
+        self.members
+            .iter()
+            .find(|member| {
+                member.learner && member.hostname.is_empty() && member.address == address
+            })
+            .map(|member| member.id)
     }
 
     /// Records that the member's process started with this hostname.
@@ -255,6 +263,16 @@ mod tests {
             etcd.stop(*id);
         }
         (etcd, ids)
+    }
+
+    #[test]
+    fn a_learner_that_has_not_started_blocks_a_second_join_of_its_machine() {
+        let (mut etcd, _) = cluster(3, 3);
+        let learner = etcd.join("new", "cp-9", address(9)).unwrap();
+        assert_eq!(etcd.join("new", "cp-9", address(9)), None);
+        assert_eq!(etcd.unnamed_learner_at(address(9)), Some(learner));
+        etcd.start(learner, "cp-9");
+        assert_eq!(etcd.unnamed_learner_at(address(9)), None);
     }
 
     #[test]

@@ -62,7 +62,7 @@ impl Inventory {
         }
         if members.iter().any(|member| member.has_other_image) {
             return vec![upgrade_step(
-                "To review and install the image",
+                "Unless upgrades keep the running image, review and install the other one",
                 OperationKind::TalosUpgrade,
                 "talos",
                 &wanted[0],

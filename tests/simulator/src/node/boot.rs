@@ -278,8 +278,11 @@ impl Node {
         } else if !may_join() {
             return false;
         }
-        let Some(id) = self.with_etcd(|etcd| etcd.join(&self.machine.name, &hostname, address))
-        else {
+        let takes_over = self.minor_version() >= 14;
+        let Some(id) = self.with_etcd(|etcd| {
+            let unnamed = etcd.unnamed_learner_at(address).filter(|_| takes_over);
+            unnamed.or_else(|| etcd.join(&self.machine.name, &hostname, address))
+        }) else {
             return false;
         };
         self.change(|state| {
