@@ -33,6 +33,9 @@ pub async fn apply<W: Writer>(
     mut plan: ApplyPlan<W::Running>,
 ) -> anyhow::Result<Next> {
     let settings = process.settings();
+    if others::catch_up(process, &facts.machine).await? {
+        return Ok(Next::After(settings.watch));
+    }
     if let Some(turn) = plan.turn.clone()
         && let Some(upkeep) = &facts.upkeep
         && let Err(waited) = turns::begin(process, &facts.machine, turn, &upkeep.state)
@@ -108,9 +111,6 @@ async fn send<W: Writer>(
     status_before: Option<&TalosMachineStatus>,
 ) -> anyhow::Result<Sent> {
     if plan.checks_cluster && !are_objects_current(process, facts).await? {
-        return Ok(Sent::Outdated);
-    }
-    if others::catch_up(process, &facts.machine).await? {
         return Ok(Sent::Outdated);
     }
     let record = plan.announced.take().map(|mut status| {

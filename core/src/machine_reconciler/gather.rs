@@ -161,6 +161,7 @@ fn add_trial_and_ages(process: &impl Process, facts: &mut Facts) {
             .machines
             .with_existing(uid(&facts.machine), |known| known.node = None);
     }
+    others::resume_trial(process, &facts.machine);
     let now = process.instant();
     let settings = process.settings();
     facts.trial = with_rollout(process, &facts.machine, |rollout| {

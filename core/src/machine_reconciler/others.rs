@@ -8,6 +8,7 @@ use super::memory::Ledger;
 use super::process::{Process, cluster_of};
 use super::reader::Reader;
 use super::turns::with_rollout;
+use crate::last_change::trial_record;
 use crate::machines::change::claims::claims;
 use crate::machines::change::gate::{concerns_others, is_unsettled, needs_claims};
 use crate::machines::{Facts, is_held_by_gate};
@@ -93,7 +94,7 @@ pub async fn release(process: &impl Reader, machine: &TalosMachine) {
     });
 }
 
-/// Reads the last records of the previous leader, before this process first sends a configuration to
+/// Reads the last records of the previous leader, before this process first gives a turn or sends a configuration to
 /// the cluster of `machine`. Returns whether the store has lacked one.
 pub async fn catch_up(process: &impl Reader, machine: &TalosMachine) -> anyhow::Result<bool> {
     let cluster = cluster_of(machine);
@@ -101,13 +102,13 @@ pub async fn catch_up(process: &impl Reader, machine: &TalosMachine) -> anyhow::
     if memory.with_ledger(cluster, |ledger| ledger.has_caught_up) {
         return Ok(false);
     }
-    let mut unseen = process.live_concerning_others(cluster).await?;
+    let live = process.live_concerning_others(cluster).await?;
+    // The rollout may have begun from the store before the store had these records.
+    for machine in &live {
+        resume_trial(process, machine);
+    }
+    let mut unseen = live;
     unseen.retain(|live| !is_in_store(process, live));
-    with_rollout(process, machine, |rollout| {
-        for live in &unseen {
-            rollout.resume(live, process.now(), process.instant());
-        }
-    });
     memory.with_ledger(cluster, |ledger| {
         for live in &unseen {
             let recorded = ledger.recorded.entry(live.name_any());
@@ -119,6 +120,20 @@ pub async fn catch_up(process: &impl Reader, machine: &TalosMachine) -> anyhow::
         process.wake(live.name_any());
     }
     Ok(!unseen.is_empty())
+}
+
+/// Continues a trial of the previous leader. Once this process has caught up, it knows all trials.
+pub fn resume_trial(process: &impl Process, machine: &TalosMachine) {
+    if trial_record(machine).is_none() {
+        return;
+    }
+    process.memory().with_ledger(cluster_of(machine), |ledger| {
+        if !ledger.has_caught_up {
+            with_rollout(process, machine, |rollout| {
+                rollout.resume(machine, process.now(), process.instant());
+            });
+        }
+    });
 }
 
 fn is_in_store(process: &impl Process, live: &TalosMachine) -> bool {

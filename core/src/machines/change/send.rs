@@ -330,7 +330,7 @@ impl Sending<'_> {
             && self.mode == Mode::Apply
             && matches!(self.trial, Trial::Watched(_));
         // So may a repair by hand, which shows only when Talos restarts the failed controller.
-        let follows_repair = self.mode == Mode::Apply
+        let follows_repair = matches!(self.mode, Mode::Apply | Mode::Stage)
             && self.seen.awaits_controller
             && !self.earlier.parts().is_empty()
             && self.earlier.missing_before(self.update) == self.earlier;

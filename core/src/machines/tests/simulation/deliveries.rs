@@ -5,7 +5,7 @@ use super::events::Event::{
     AddMachine, BlockDrain, Cancel, Deliver, Edit, PauseOperations, PowerCut, Reboot,
     RebootByIchor, Restart, Rolling, RollingReboot, Stage, Upgrade,
 };
-use super::patches::Setting::Env;
+use super::patches::Setting::{Env, Sysctl};
 use super::patches::Value::{self, Absent, Good, Kills, Sickens};
 use super::scenario::Fault::{
     KilledAfterCall, KilledAfterReboot, KilledBeforeCall, KilledBeforeReboot, NoResponse,
@@ -131,6 +131,21 @@ fn a_new_leader_knows_a_stage_that_its_store_lacks() {
     world.happen(AddMachine);
     world.work(vec![Machine(5), Machine(5)]);
     assert!(!world.machines[5].is_installed);
+}
+
+#[test]
+fn a_new_leader_knows_a_trial_that_its_store_gets_late() {
+    let mut world = World::of_size(0, Size::FULL);
+    world.fixed_order = Some(&[]);
+    let before = world.machines[4].object.clone();
+    world.happen(Edit(Sysctl, Kills));
+    world.injected.push(KilledAfterCall(4));
+    while !world.injected.is_empty() {
+        world.work(vec![Machine(4)]);
+    }
+    world.machines[4].stale = Some(before);
+    world.work(vec![Machine(4), Machine(3), Machine(3)]);
+    assert_eq!(world.broken(), [4]);
 }
 
 #[test]

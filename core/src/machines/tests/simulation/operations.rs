@@ -16,7 +16,8 @@ use crate::operations::reboot_policy::{self, is_policy_reboot};
 use crate::operations::steps::tests::{Fake, decided, succeeded};
 use crate::operations::steps::{Action, Drained, Presence, Progress, Task};
 use crate::operations::{
-    self, OperationFacts, Procedure, Report, Settings, acting, is_over, machines_to_read, replans,
+    self, Kind, OperationFacts, Procedure, Report, Settings, acting, is_over, machines_to_read,
+    replans,
 };
 use crate::talos::calls::{Answer, Cause, EtcdAnswer, Order, Stage};
 use crate::talos::controllers::NextBoot;
@@ -338,6 +339,12 @@ impl World {
         self.note(&format!("reboot {index}: {:?}", self.machines[index].saved));
         self.check_reboot_beside_change(index);
         self.machines[index].is_upgraded |= is_upgrade;
+        // Only the reboot of a single machine may end a try [trial-before-stop].
+        let is_single = self.operations.iter().any(|operation| {
+            is_working(operation) && Kind::of(&operation.spec).machine().is_some()
+        });
+        let machine = &mut self.machines[index];
+        machine.is_disturbed |= is_single && machine.rollback.is_some();
         self.boot(index);
         Answer::Accepted
     }

@@ -12,6 +12,7 @@ impl World {
             let is_at_rest = machine.is_installed
                 && !(machine.is_silent() || machine.runs.harm())
                 && ChangeState::of(&machine.object) == ChangeState::Settled
+                && !may_keep_rebooting(machine)
                 && self.request(index).is_none();
             if !is_at_rest {
                 self.machines[index].passable_at = Some(self.elapsed);
@@ -90,4 +91,16 @@ impl World {
             "an operation reboots a control plane while another one has an unproven change",
         );
     }
+}
+
+/// Whether a machine has booted too often to test a change [remember-restarts]. Its status may lack the last boot.
+fn may_keep_rebooting(machine: &Machine) -> bool {
+    let restarts = machine
+        .object
+        .status
+        .iter()
+        .flat_map(|status| &status.restarts);
+    restarts
+        .flat_map(|restarts| &restarts.boots)
+        .any(|series| series.count >= 2)
 }

@@ -5,7 +5,7 @@ use super::events::Event::{
     Accept, AddMachine, BlockDrain, Commit, Deliver, Edit, HideBoot, Pause, PowerOff, Reboot,
     RebootByIchor, Remove, Repair, Rolling, Stage, Upgrade,
 };
-use super::patches::Setting::{Env, Label, Link, Name, Sysctl};
+use super::patches::Setting::{Env, Kubelet, Label, Link, Name, Sysctl};
 use super::patches::Value::{Absent, Good, Kills, Sickens, Stalls, Unusable};
 use super::recovery::STUCK;
 use super::scenario::Fault::{
@@ -305,6 +305,22 @@ fn an_older_staged_change_does_not_hide_that_a_try_was_undone() {
         Do(PowerOff(3)),
         Do(Edit(Link, Good)),
     ]);
+}
+
+#[test]
+fn a_stage_after_a_repair_by_hand_claims_all_of_its_parts() {
+    for rounds_before_repair in 0..4 {
+        play(&[
+            Do(Rolling(true)),
+            First(&[Machine(4)]),
+            Do(Edit(Kubelet, Unusable)),
+            Run(8 + rounds_before_repair),
+            Do(Edit(Env, Kills)),
+            Do(Edit(Kubelet, Absent)),
+            Do(Repair),
+            Run(8),
+        ]);
+    }
 }
 
 #[test]

@@ -48,6 +48,8 @@ pub struct Rollout {
     waiting: Waiting,
     /// The changes that caused unexpected reboots, by machine name.
     rebooted: HashMap<String, String>,
+    /// The change whose trial was last taken over from the status of each machine.
+    resumed: HashMap<String, String>,
 }
 
 impl Rollout {
@@ -69,10 +71,20 @@ impl Rollout {
         rollout
     }
 
-    /// Continues the trial in the status of a machine, unless this process knows of one.
+    /// Continues the trial in the status of a machine, unless that was done before. It replaces a trial from
+    /// an older status, so call this only while this process has begun none.
     pub(crate) fn resume(&mut self, machine: &TalosMachine, at: Timestamp, now: Instant) {
-        if let Some(current) = Current::resumed(machine, at, now) {
-            self.current.entry(machine.name_any()).or_insert(current);
+        let Some(current) = Current::resumed(machine, at, now) else {
+            return;
+        };
+        let change = &current.turn.change;
+        if self
+            .resumed
+            .insert(machine.name_any(), change.clone())
+            .as_ref()
+            != Some(change)
+        {
+            self.current.insert(machine.name_any(), current);
         }
     }
 
@@ -290,6 +302,7 @@ impl Rollout {
         self.current.remove(machine);
         self.followers.remove(machine);
         self.rebooted.remove(machine);
+        self.resumed.remove(machine);
         self.proven_by.remove(machine);
         self.waiting.remove(machine);
         self.waiting.wake(1);
