@@ -290,10 +290,7 @@ impl Sending<'_> {
         // An earlier edit that is still on trial may have repaired the machine. This update may
         // then break it anew, so all of it joins the record.
         let may_be_repaired = is_applied && matches!(self.trial, Trial::Watched(_));
-        // The same goes for the boot of a machine that already works again. The reboot policy may
-        // start that boot before the verdict has ended.
-        let stages_in_recovery =
-            self.mode == Mode::Stage && !is_down(&self.seen.contact, self.trial);
+        let stages_in_recovery = self.stages_in_recovery();
         let edited = self
             .earlier
             .clone()
@@ -316,11 +313,25 @@ impl Sending<'_> {
         {
             change.content = edited;
         }
+        // The call also replaces a staged correction, so no boot is left to wait for.
+        if is_applied
+            && let Some(change) = &mut after.change
+            && self.seen.contact.arrival(Some(change)) == Arrival::Pending
+        {
+            change.staged_on = None;
+        }
         Sent {
             transition: SendTransition::BesideFailure,
             before,
             after,
         }
+    }
+
+    /// Whether the update is staged on a machine that works again, or may do so because Talos has yet to
+    /// restart its failed controller. The next boot may break it anew, so all of the update is recorded.
+    fn stages_in_recovery(&self) -> bool {
+        self.mode == Mode::Stage
+            && (!is_down(&self.seen.contact, self.trial) || self.seen.awaits_controller)
     }
 
     fn correction(&self) -> Sent {
@@ -330,12 +341,12 @@ impl Sending<'_> {
             && self.mode == Mode::Apply
             && matches!(self.trial, Trial::Watched(_));
         // So may a repair by hand, which shows only when Talos restarts the failed controller.
-        let follows_repair = matches!(self.mode, Mode::Apply | Mode::Stage)
+        let follows_repair = self.mode == Mode::Apply
             && self.seen.awaits_controller
             && !self.earlier.parts().is_empty()
             && self.earlier.missing_before(self.update) == self.earlier;
         let mut content = self.earlier.followed_by(self.update);
-        if !follows_revert && !follows_repair {
+        if !follows_revert && !follows_repair && !self.stages_in_recovery() {
             content = content.limited_to_sections_of(&self.earlier);
         }
         // The machine runs the failed parts until its boot. If they returned to the objects meanwhile,

@@ -324,6 +324,22 @@ fn a_stage_after_a_repair_by_hand_claims_all_of_its_parts() {
 }
 
 #[test]
+fn a_failed_part_stays_held_when_it_replaces_its_staged_correction() {
+    play(&[
+        Do(Edit(Env, Sickens)),
+        Run(2),
+        Do(Deliver(3)),
+        Run(6),
+        Do(Edit(Env, Kills)),
+        Run(2),
+        Do(Edit(Env, Sickens)),
+        Run(3),
+        Do(Rolling(true)),
+        Run(8),
+    ]);
+}
+
+#[test]
 fn a_repaired_machine_does_not_get_what_has_failed_on_another() {
     play(&[
         Do(Edit(Name, Sickens)),
