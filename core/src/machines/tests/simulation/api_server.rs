@@ -113,7 +113,12 @@ impl World {
         machine.set_status(Some(status));
         let blames_power_off =
             machine.is_off && was_staged && ChangeState::of(&machine.object) != ChangeState::Staged;
-        let is_explained = !is_undone || machine.is_disturbed;
+        // A bad part that returns to the objects while the machine boots its correction is held as undone.
+        let has_returned = machine
+            .left_at_boot
+            .iter()
+            .any(|part| self.patches.have(*part));
+        let is_explained = !is_undone || machine.is_disturbed || has_returned;
         self.require(!blames_power_off, "a power-off has judged a staged change");
         self.require(
             is_explained,

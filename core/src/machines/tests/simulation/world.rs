@@ -105,6 +105,8 @@ pub struct Machine {
     pub recent: Vec<Part>,
     /// Whether somebody else than Ichor has changed or rebooted it, or a call was lost.
     pub is_disturbed: bool,
+    /// The bad parts that it has run until one of its boots.
+    pub left_at_boot: Vec<Part>,
     pub has_lost_call: bool,
     pub open_record: Option<OpenRecord>,
     /// Whether Talos has checked its change on the current connection.
@@ -306,6 +308,7 @@ impl World {
             tried: Patches::default(),
             is_off: false,
             is_disturbed: false,
+            left_at_boot: Vec::new(),
             has_lost_call: false,
             open_record: None,
             has_passed_dry_run: false,
@@ -406,6 +409,11 @@ impl World {
     }
 
     pub fn boot(&mut self, index: usize) {
+        let machine = &mut self.machines[index];
+        let left = machine.runs.parts_since(machine.saved);
+        machine
+            .left_at_boot
+            .extend(left.filter(|(_, value)| value.is_bad()));
         self.has_lost_process |= self.is_inside && index == 0;
         self.machines[index].boot += 1;
         self.machines[index].is_off = false;
