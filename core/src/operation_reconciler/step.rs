@@ -49,7 +49,7 @@ pub(super) async fn step<E: Executor>(
     // Another control plane may have yet to prove a change [one-control-plane-at-a-time].
     if let Some(task) = pending_control_plane_task(&facts.operation, &tasks) {
         let others = executor.other_control_planes(facts, task).await?;
-        if let Some(wait) = awaited_change(task, &others) {
+        if let Some(wait) = awaited_change(task, &others, &executor.proofs(facts)) {
             return Ok(halted(facts, Halt::Wait(wait), settings));
         }
     }

@@ -13,8 +13,11 @@ use super::preflight::is_held;
 use super::status::has_blocked_drain;
 use super::steps::verdict::may_still_fail;
 use super::steps::{Task, Wait};
+use crate::last_change::{LastChange, Unproven};
 use crate::machines::Stored;
+use crate::machines::change::proofs::Proofs;
 use crate::talos::calls::Method;
+use crate::talos::membership::is_healthy;
 use crate::{MachineExt as _, OperationExt as _};
 use ichor_crds::conditions::machine::CLUSTER_TRANSITIONING;
 use ichor_crds::{MachineOperationPhase, MachineOperationStatus, TalosMachine, TalosOperation};
@@ -87,16 +90,33 @@ pub fn pending_control_plane_task<'a>(
 pub fn awaited_change<'a>(
     task: &Task,
     control_planes: impl IntoIterator<Item = &'a TalosMachine>,
+    proofs: &Proofs,
 ) -> Option<Wait> {
     let changing = control_planes.into_iter().filter(|other| {
         other.metadata.name != task.machine.metadata.name
             && other.is_approved()
             && other.is_control_plane()
             && may_still_fail(other, task)
+            && !has_booted_proven_change(other, proofs)
     });
     let name = changing.map(TalosMachine::label).min()?;
     Some(Wait::new(
         CLUSTER_TRANSITIONING,
         format!("control plane {name} must first stay healthy with its last change"),
     ))
+}
+
+/// Whether a machine is healthy after its boot into a change that another control plane has proven. A
+/// rolling reboot then goes on as it does without a change.
+fn has_booted_proven_change(machine: &TalosMachine, proofs: &Proofs) -> bool {
+    let last = LastChange::of(machine);
+    let is_proven = |change: &Unproven| {
+        proofs
+            .unproven(&change.content, machine.spec.role)
+            .is_empty()
+    };
+    last.was_staged()
+        && !last.has_verdict()
+        && is_healthy(machine)
+        && last.unproven().is_some_and(is_proven)
 }

@@ -4,10 +4,13 @@ use super::undone::sent;
 use super::upkeep::{ENV, SYSCTL, at_delivery, joined, member, outcome};
 use super::*;
 use crate::Parsed;
+use crate::last_change::unproven_content;
+use crate::machines::change::proofs::Proofs;
 use crate::operations::acting::actor;
 use crate::operations::beside::{awaited_change, operation_on, pending_control_plane_task};
 use crate::operations::{self, OperationFacts};
 use crate::talos::health::ApiServer;
+use ichor_crds::MachineRole::{ControlPlane, Worker};
 use ichor_crds::{OperationKind, TalosOperation, TrialRecord};
 use serde_json::Value;
 
@@ -133,7 +136,7 @@ fn an_operation_that_waits_for_a_trial_holds_no_revert() {
 }
 
 /// Whether a request for the second control plane waits for this one.
-fn waits(request: &Value, first: &TalosMachine) -> bool {
+fn waits(request: &Value, first: &TalosMachine, proofs: &Proofs) -> bool {
     let mut second = machine(2, "controlplane");
     second.status = configured(Duration::from_hours(1), Some("node-2"));
     let facts = OperationFacts {
@@ -152,7 +155,7 @@ fn waits(request: &Value, first: &TalosMachine) -> bool {
         panic!("no task for {request}");
     };
     pending_control_plane_task(&facts.operation, &tasks)
-        .is_some_and(|task| awaited_change(task, [first]).is_some())
+        .is_some_and(|task| awaited_change(task, [first], proofs).is_some())
 }
 
 #[test]
@@ -185,6 +188,37 @@ fn a_reboot_waits_for_a_change_only_until_its_verdict() {
         ("a power-off", "powerOff", on_trial(0, true), false),
     ];
     for (what, kind, first, want) in cases {
-        assert_eq!(waits(&on_second(kind), &first), want, "{what}");
+        assert_eq!(
+            waits(&on_second(kind), &first, &Proofs::default()),
+            want,
+            "{what}"
+        );
+    }
+}
+
+#[test]
+fn a_reboot_does_not_wait_for_the_boot_of_a_change_that_another_control_plane_has_proven() {
+    let booted = |api_server| {
+        let staged = sent(&at_delivery(&member(joined("controlplane"), "", ENV)));
+        let mut facts = member(joined("controlplane"), ENV, ENV);
+        facts.machine.status = Some(staged.report.status);
+        running(&mut facts).boot_id = Some("boot-3".to_owned());
+        running(&mut facts).health.api_server = api_server;
+        facts.machine.status = Some(reported(&facts).status);
+        facts.machine
+    };
+    for (api_server, proven_by, want) in [
+        (ApiServer::Ready, ControlPlane, false),
+        (ApiServer::Ready, Worker, true),
+        (ApiServer::NotReady, ControlPlane, true),
+    ] {
+        let first = booted(api_server);
+        let mut proofs = Proofs::default();
+        proofs.add(
+            &unproven_content(&first).expect("a record"),
+            Some(proven_by),
+        );
+        let found = waits(&on_second("reboot"), &first, &proofs);
+        assert_eq!(found, want, "{api_server:?} {proven_by:?}");
     }
 }
