@@ -5,6 +5,7 @@
 //! running, so no boot needs a guard [send-with-reboot].
 
 use super::claims::{ClaimEnd, PartClaim, is_suspect};
+use super::defects::{Usability, usability};
 use super::stage::has_lost_stage;
 use super::text::{REVERT, describe, try_again};
 use super::tries::try_again_of_try;
@@ -96,7 +97,9 @@ pub(crate) fn update_hold(
             .is_some_and(|failed| would_resend(&failed, update) || runs_no_part(&failed, update));
     // A single failed read can make a machine look broken, so its status must say so, too.
     let was_healthy = is_healthy(&facts.machine);
-    (was_repaired || was_healthy || has_lost_stage(facts) || !is_broken(facts)).then_some(hold)
+    // A repair by hand of another setting shows only when Talos restarts the failed controller.
+    let may_work = was_healthy || usability(facts) == Usability::Undecided;
+    (was_repaired || may_work || has_lost_stage(facts) || !is_broken(facts)).then_some(hold)
 }
 
 /// Whether an update waits for a claim on one of its parts.

@@ -113,7 +113,7 @@ impl World {
         machine.set_status(Some(status));
         let blames_power_off =
             machine.is_off && was_staged && ChangeState::of(&machine.object) != ChangeState::Staged;
-        // A bad part that returns to the objects while the machine boots its correction is held as undone.
+        // A part that returns to the objects while the machine boots its correction is held as undone.
         let has_returned = machine
             .left_at_boot
             .iter()

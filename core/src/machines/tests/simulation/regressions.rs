@@ -340,6 +340,20 @@ fn a_failed_part_stays_held_when_it_replaces_its_staged_correction() {
 }
 
 #[test]
+fn the_verdict_on_an_earlier_attempt_does_not_end_the_trial_of_the_next() {
+    play(&[
+        Do(Edit(Label, Good)),
+        Run(1),
+        Do(Commit(Sysctl, Unusable)),
+        Inject(KilledBeforeCall(3)),
+        Run(1),
+        Inject(Fails(3, "visit")),
+        Inject(Stale(3, "store_record")),
+        Run(6),
+    ]);
+}
+
+#[test]
 fn a_repaired_machine_does_not_get_what_has_failed_on_another() {
     play(&[
         Do(Edit(Name, Sickens)),

@@ -105,7 +105,7 @@ pub struct Machine {
     pub recent: Vec<Part>,
     /// Whether somebody else than Ichor has changed or rebooted it, or a call was lost.
     pub is_disturbed: bool,
-    /// The bad parts that it has run until one of its boots.
+    /// The parts that it has run until one of its boots.
     pub left_at_boot: Vec<Part>,
     pub has_lost_call: bool,
     pub open_record: Option<OpenRecord>,
@@ -411,9 +411,7 @@ impl World {
     pub fn boot(&mut self, index: usize) {
         let machine = &mut self.machines[index];
         let left = machine.runs.parts_since(machine.saved);
-        machine
-            .left_at_boot
-            .extend(left.filter(|(_, value)| value.is_bad()));
+        machine.left_at_boot.extend(left);
         self.has_lost_process |= self.is_inside && index == 0;
         self.machines[index].boot += 1;
         self.machines[index].is_off = false;

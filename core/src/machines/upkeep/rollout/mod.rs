@@ -24,7 +24,7 @@ use kube::ResourceExt;
 use outcome::judge_trial;
 use std::collections::{BTreeMap, HashMap};
 use std::time::{Duration, Instant};
-use trial::{Current, runs_other_configuration};
+use trial::{Current, recorded_at, runs_other_configuration};
 use waiting::Waiting;
 
 /// Maximum number of changes whose outcome is remembered.
@@ -282,6 +282,7 @@ impl Rollout {
         let current = self.current.get_mut(&name);
         if let Some(current) = current.or_else(|| self.followers.get_mut(&name)) {
             current.awaits_record = true;
+            current.recorded_at = recorded_at(machine);
             current.unseen_try = try_record(machine).filter(|_| is_try).cloned();
         }
     }

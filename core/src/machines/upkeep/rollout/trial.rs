@@ -58,6 +58,8 @@ pub(super) struct Current {
     pub(super) unseen_try: Option<TryRecord>,
     /// Whether the store may lack the record of the trial. Without it, nothing reads whether Talos can use the change.
     pub(super) awaits_record: bool,
+    /// The time in that record. An earlier attempt at the same change has the same ID.
+    pub(super) recorded_at: Option<Timestamp>,
     /// Number of the latest readings that have left a doubt.
     doubts: u32,
     /// The machine's previous change, kept until this one is sent.
@@ -80,6 +82,7 @@ impl Current {
             has_failed: false,
             unseen_try: None,
             awaits_record: false,
+            recorded_at: None,
             doubts: 0,
             replaced: None,
         }
@@ -219,7 +222,8 @@ impl Current {
 
     fn is_recorded(&self, facts: &Facts) -> bool {
         let stored = trial_record(&facts.machine).and_then(|trial| trial.change.as_ref());
-        stored == Some(&self.turn.change)
+        let times = recorded_at(&facts.machine).zip(self.recorded_at);
+        stored == Some(&self.turn.change) && times.is_none_or(|(stored, own)| stored >= own)
     }
 
     /// Whether everything works that did before the change.
@@ -257,4 +261,18 @@ fn restarts_static_pods(facts: &Facts) -> bool {
         && !has_failed_try(&facts.machine)
         && !ChangeState::of(&facts.machine).is_judged()
         && paths.any(|path| Part::StaticPods.has_setting(&path))
+}
+
+/// Returns when the last change of a machine was recorded.
+pub(super) fn recorded_at(machine: &TalosMachine) -> Option<Timestamp> {
+    Some(
+        machine
+            .status
+            .as_ref()?
+            .unproven_change
+            .as_ref()?
+            .recorded_at
+            .as_ref()?
+            .0,
+    )
 }
