@@ -578,9 +578,9 @@ async fn a_service_that_is_deleted_as_advised_is_created_again(home: &Home) -> R
     let upgrade = upgrade.context("the failed upgrade")?;
     let why = failure(upgrade).unwrap_or_default();
     let (_, advice) = why.split_once("Run: ").context("a command")?;
-    let path = plugins(&kubectl)?;
+    let search_path = plugins(&kubectl)?;
     let mut shell = tokio::process::Command::new("/bin/sh");
-    shell.env("PATH", path.path());
+    shell.env("PATH", search_path.path());
     let pasted = kubectl.exec(shell, &["-c", advice], "").await?;
     ensure!(pasted.ok, "{advice}: {pasted:?}");
     let name = upgrade.name_any();
