@@ -1,5 +1,6 @@
 //! Writes the status of a machine, including the state of its trial, which only the rollout knows.
 
+use super::others::resume_trial;
 use super::process::Process;
 use super::turns::with_rollout;
 use super::writer::Writer;
@@ -33,6 +34,8 @@ pub fn with_trial_record(
     facts: &Facts,
     mut status: TalosMachineStatus,
 ) -> TalosMachineStatus {
+    // A live read may have replaced the stored machine, which had no trial yet.
+    resume_trial(process, &facts.machine);
     let name = facts.machine.name_any();
     with_rollout(process, &facts.machine, |rollout| {
         rollout.record(&name, &mut status, facts.now);

@@ -2,10 +2,10 @@
 
 use super::LONG;
 use super::events::Event::{
-    AddMachine, BlockDrain, Cancel, Deliver, Edit, PauseOperations, PowerCut, Reboot,
+    AddMachine, BlockDrain, Cancel, Deliver, Edit, PauseOperations, PowerCut, PowerOff, Reboot,
     RebootByIchor, Restart, Rolling, RollingReboot, Stage, Upgrade,
 };
-use super::patches::Setting::{Env, Sysctl};
+use super::patches::Setting::{Env, Link, Sysctl};
 use super::patches::Value::{self, Absent, Good, Kills, Sickens};
 use super::scenario::Fault::{
     KilledAfterCall, KilledAfterReboot, KilledBeforeCall, KilledBeforeReboot, NoResponse,
@@ -13,6 +13,7 @@ use super::scenario::Fault::{
 };
 use super::schedule::Work::{Machine, Operations};
 use super::world::{Size, World};
+use crate::last_change::trial_record;
 
 impl World {
     fn with_pending(size: Size, value: Value) -> Self {
@@ -146,6 +147,23 @@ fn a_new_leader_knows_a_trial_that_its_store_gets_late() {
     world.machines[4].stale = Some(before);
     world.work(vec![Machine(4), Machine(3), Machine(3)]);
     assert_eq!(world.broken(), [4]);
+}
+
+#[test]
+fn a_new_leader_keeps_the_trial_of_a_try_that_its_store_lacks() {
+    let mut world = World::of_size(0, Size::FULL);
+    world.fixed_order = Some(&[]);
+    let before = world.machines[4].object.clone();
+    world.happen(Edit(Link, Good));
+    world.injected.push(KilledAfterCall(4));
+    while !world.injected.is_empty() {
+        world.work(vec![Machine(4)]);
+    }
+    world.machines[4].stale = Some(before);
+    // The rollout begins from the store when any machine is reconciled.
+    world.happen(PowerOff(3));
+    world.work(vec![Machine(3), Machine(4)]);
+    assert!(trial_record(&world.machines[4].object).is_some());
 }
 
 #[test]
