@@ -153,6 +153,7 @@ fn a_new_leader_knows_a_trial_that_its_store_gets_late() {
 fn a_new_leader_keeps_the_trial_of_a_try_that_its_store_lacks() {
     let mut world = World::of_size(0, Size::FULL);
     world.fixed_order = Some(&[]);
+    world.happen(PowerOff(3));
     let before = world.machines[4].object.clone();
     world.happen(Edit(Link, Good));
     world.injected.push(KilledAfterCall(4));
@@ -160,8 +161,7 @@ fn a_new_leader_keeps_the_trial_of_a_try_that_its_store_lacks() {
         world.work(vec![Machine(4)]);
     }
     world.machines[4].stale = Some(before);
-    // The rollout begins from the store when any machine is reconciled.
-    world.happen(PowerOff(3));
+    // The rollout begins from the store, in the reconcile of a machine that sends nothing.
     world.work(vec![Machine(3), Machine(4)]);
     assert!(trial_record(&world.machines[4].object).is_some());
 }
