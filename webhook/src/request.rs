@@ -46,6 +46,10 @@ pub(crate) trait AdmissionKind:
     const IS_SLOW: bool = false;
     /// Whether each object requests one action. A copy of such an object starts nothing [copies-start-nothing].
     const IS_ACTION: bool = false;
+    /// Whether each object declares a desired state. Admission records who has last edited its spec.
+    const IS_DECLARATION: bool = false;
+    /// Whether a decision also gets an ID, without which the controller does not act on it [old-approvals-are-not-signed].
+    const HAS_DECISION_ID: bool = false;
     /// The fields that an applied file removes by setting another field, whoever has set them.
     const REPLACEMENTS: &'static [Replacement] = &[];
 
@@ -94,7 +98,8 @@ pub(crate) trait AdmissionKind:
         Vec::new()
     }
 
-    /// Whether the request approves or denies something. Admission then records the caller.
+    /// Whether the request approves, denies, confirms or resumes something. Admission then records the caller and the time.
+    /// The policy `ichor-requesters` must allow at least the same requests.
     fn decides(_: &Facts<Self>) -> bool {
         false
     }
@@ -176,6 +181,8 @@ pub(crate) struct Facts<K: AdmissionKind> {
     pub(crate) review: String,
     /// UID of the caller, if the API server knows it.
     pub(crate) caller_uid: Option<String>,
+    /// Time of the review, in RFC 3339 and whole seconds.
+    pub(crate) reviewed_at: String,
     /// Time of the request, if it creates an object that requests an action.
     pub(crate) requested_at: Option<String>,
     /// Its origin, if the request creates an object that requests an action.

@@ -6,6 +6,7 @@ use crate::load::limits::LookupLimits;
 use crate::load::threads::ReviewThreads;
 use crate::ports::recent::RecentAdmissions;
 use crate::{AccessReviewer, Caches, Metrics, References};
+use jiff::Timestamp;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,16 +24,19 @@ pub struct Settings {
     pub lookup_deadline: Duration,
     /// Timeout for a whole request, including its body.
     pub request_timeout: Duration,
+    /// The clock for the time of an edit or a decision. A host whose answers are stored must set it [one-clock].
+    pub clock: fn() -> Timestamp,
 }
 
 impl Settings {
-    /// The defaults for objects in `namespace`: 3 s for lookups, 4.5 s for a request.
+    /// The defaults for objects in `namespace`: 3 s for lookups, 4.5 s for a request, and a clock that stands still.
     pub fn new(namespace: impl Into<String>) -> Self {
         Self {
             namespace: namespace.into(),
             allow_local_addresses: false,
             lookup_deadline: Duration::from_secs(3),
             request_timeout: Duration::from_millis(4_500),
+            clock: || Timestamp::UNIX_EPOCH,
         }
     }
 }

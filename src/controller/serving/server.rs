@@ -86,6 +86,7 @@ async fn run(
         metrics,
     } = webhook;
     let mut settings = Settings::new(args.namespace.clone());
+    settings.clock = crate::runtime::clock::now;
     settings.allow_local_addresses = args.allow_local_addresses;
     let cluster = Arc::new(LiveCluster::new(client));
     let state = WebhookState::new(

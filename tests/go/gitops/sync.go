@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"slices"
 	"time"
@@ -58,11 +59,20 @@ func (c commit) sync() error {
 	return c.prune(manager, "kustomize.toolkit.fluxcd.io/prune", "disabled")
 }
 
+// apply prints the objects that it has changed.
 func (c commit) apply(manager *ssa.ResourceManager) error {
 	options := ssa.DefaultApplyOptions()
 	options.Force = c.Force
-	_, err := manager.ApplyAll(context.Background(), c.New, options)
-	return err
+	changes, err := manager.ApplyAll(context.Background(), c.New, options)
+	if err != nil {
+		return err
+	}
+	for _, change := range changes.Entries {
+		if change.Action != ssa.UnchangedAction {
+			fmt.Println(change)
+		}
+	}
+	return nil
 }
 
 // prune deletes the objects that have left the folder, unless they have this annotation.

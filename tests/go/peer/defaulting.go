@@ -12,7 +12,7 @@ func defaults(request *admissionv1.AdmissionRequest, old, reclaim *MachineReclai
 		stored = old.Annotations
 	}
 
-	patch := stamp(request, reclaim.Annotations, stored, old == nil || specChanged(old, reclaim))
+	patch := stamp(request, reclaim.Annotations, stored, effectOnReclaim(old, reclaim))
 
 	// An unchanged spec stays as it is stored, because it must be possible to remove a finalizer without changing the spec.
 	if old != nil && !specChanged(old, reclaim) {

@@ -98,7 +98,7 @@ func (c creations[S, T, R]) mutate(ctx context.Context, request admission.Reques
 		return answer(err)
 	}
 
-	return admission.Patched("", append(stamp(&request.AdmissionRequest, created.Annotations, nil, true), filled...)...)
+	return admission.Patched("", append(stamp(&request.AdmissionRequest, created.Annotations, nil, c.effect(R(&created.Spec))), filled...)...)
 }
 
 func (c creations[S, T, R]) validate(ctx context.Context, request admission.Request) admission.Response {
@@ -118,6 +118,14 @@ func (c creations[S, T, R]) validate(ctx context.Context, request admission.Requ
 	}
 
 	return response
+}
+
+// effect says what a creation does: it is an edit of a declaration, and may approve a machine.
+func (c creations[S, T, R]) effect(spec rules) effect {
+	machine, isMachine := spec.(*MachineSpec)
+	isRequest := c.kind.Kind == "TalosOperation" || c.kind.Kind == "TalosAccessRequest"
+
+	return effect{changesSpec: true, edits: !isRequest, decides: isMachine && machine.approved()}
 }
 
 func (c creations[S, T, R]) decode(request *admission.Request) (*object[S, T], error) {
@@ -143,7 +151,7 @@ func (c creations[S, T, R]) decide(ctx context.Context, request *admissionv1.Adm
 		}
 	}
 
-	errs := append(validateStamps(request, annotations, nil, true), spec.fields(c.dependencies)...)
+	errs := append(validateStamps(request, annotations, nil, c.effect(spec)), spec.fields(c.dependencies)...)
 
 	var warnings []string
 

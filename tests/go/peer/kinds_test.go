@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
+	"time"
 
 	"sigs.k8s.io/controller-runtime/pkg/webhook/admission"
 )
@@ -156,7 +157,13 @@ func TestCreationsOfEveryKind(t *testing.T) {
 }
 
 func TestCreationsGetAnnotationsAndDefaults(t *testing.T) {
-	stamped := `{"op":"add","path":"/metadata/annotations","value":{"ichor.maesh.dev/request-id":"u1","ichor.maesh.dev/requested-by":"ann"}}`
+	clock = func() time.Time { return time.Unix(0, 0) }
+	t.Cleanup(func() { clock = time.Now })
+
+	by := func(verb string) string {
+		return `"ichor.maesh.dev/` + verb + `-at":"1970-01-01T00:00:00Z","ichor.maesh.dev/` + verb + `-by":"ann",`
+	}
+	authors := map[string]string{"TalosCluster": by("edited"), "TalosMachine": by("decided") + by("edited"), "TalosConfigPatch": by("edited")}
 
 	for kind, filled := range map[string]string{
 		"TalosCluster":     `,{"op":"add","path":"/spec/versionContract","value":"v1.13"}`,
@@ -165,6 +172,9 @@ func TestCreationsGetAnnotationsAndDefaults(t *testing.T) {
 		"TalosConfigPatch": "",
 	} {
 		spec := strings.NewReplacer(`"machine":"`+worker+`",`, "", "-8052-b4c04f463139", "-8052-B4C04F463139").Replace(accepted[kind])
+
+		stamped := `{"op":"add","path":"/metadata/annotations","value":{` + authors[kind] +
+			`"ichor.maesh.dev/request-id":"u1","ichor.maesh.dev/requested-by":"ann"}}`
 
 		got := review(t, hookOf(newDependencies(&world{}), kind, true), "", created(kind, spec))
 		if want := "[" + stamped + filled + "]"; !got.Allowed || string(got.Patch) != want {

@@ -23,6 +23,15 @@ func specChanged(old, reclaim *MachineReclaim) bool {
 	return !reflect.DeepEqual(old.Spec, reclaim.Spec)
 }
 
+// effectOnReclaim says whether a request changes the spec, and whether it confirms the wipe. old is nil at creation.
+func effectOnReclaim(old, reclaim *MachineReclaim) effect {
+	if old == nil {
+		return effect{changesSpec: true}
+	}
+
+	return effect{changesSpec: specChanged(old, reclaim), decides: reclaim.consented() && !old.consented()}
+}
+
 // validateFields returns every error at once. old is nil at creation.
 func validateFields(request *admissionv1.AdmissionRequest, old, reclaim *MachineReclaim, local bool) field.ErrorList {
 	var stored map[string]string
@@ -30,7 +39,7 @@ func validateFields(request *admissionv1.AdmissionRequest, old, reclaim *Machine
 		stored = old.Annotations
 	}
 
-	errs := validateStamps(request, reclaim.Annotations, stored, old == nil || specChanged(old, reclaim))
+	errs := validateStamps(request, reclaim.Annotations, stored, effectOnReclaim(old, reclaim))
 
 	if old == nil {
 		errs = append(errs, validateNodeAddress(specPath.Child("address"), reclaim.Spec.Address, local)...)

@@ -121,7 +121,7 @@ const POLICIES: &[Policy] = &[
     },
     Policy {
         name: "ichor-requesters",
-        rule: "only admission can set the annotations requested-by, requested-by-uid, requested-at, decided-by, decision-id and request-id",
+        rule: "only admission can set the annotations requested-by, requested-by-uid, requested-at, edited-by, edited-at, decided-by, decided-at, decision-id and request-id",
         message: "is set by admission and cannot be set or changed by hand",
     },
 ];

@@ -5,8 +5,11 @@ mod kubectl;
 mod repository;
 
 use anyhow::{Context as _, Result, ensure};
+use ichor_crds::{EDITED_AT, EDITED_BY};
+use ichor_ground::controller::NAMESPACE;
 use ichor_ground::{ensure_eq, eventually};
 use ichor_simulator::Call;
+use k8s_openapi::jiff::Timestamp;
 use repository::{Repository, Tool};
 use serde_json::{Value, json};
 
@@ -163,6 +166,8 @@ async fn a_line_that_leaves_git_leaves_the_object_and_refusals_delete_nothing() 
         .await?;
     is_as_in_git(&mut git).await?;
 
+    Box::pin(reapplies_without_change(&mut git)).await?;
+
     // The commit changes no value.
     git.ichor(&edit("--role worker"), same, &said).await?;
     git.file("lines-own")?["spec"]["target"] = json!({"role": "worker"});
@@ -170,6 +175,43 @@ async fn a_line_that_leaves_git_leaves_the_object_and_refusals_delete_nothing() 
     remove(&mut git.file("lines-own")?["spec"], "target");
     is_as_in_git(&mut git).await?;
     Box::pin(refusals(git)).await
+}
+
+/// The name of an editor is no drift for Flux [reapply-changes-nothing].
+async fn reapplies_without_change(git: &mut Repository) -> Result<()> {
+    let annotations = async |git: &Repository| {
+        anyhow::Ok(git.stored(PATCH, "lines-own").await?["metadata"]["annotations"].take())
+    };
+    let before = annotations(git).await?;
+    let committed = git.file("lines-own")?["spec"]["patch"].clone();
+    let text = "machine: {sysctls: {vm.a: '1'}} # as before";
+    let edit = json!({"spec": {"patch": text}}).to_string();
+    let line = format!(
+        "patch talosconfigpatch lines-own -n {NAMESPACE} --as=bob --as-group=system:masters --type=merge -p"
+    );
+    let words: Vec<&str> = line.split(' ').chain([edit.as_str()]).collect();
+    git.world.plane.kubectl().run(&words).await?;
+    let edited = annotations(git).await?;
+    ensure_eq!(edited[EDITED_BY], "bob");
+    let at: Timestamp = edited[EDITED_AT].as_str().context("a time")?.parse()?;
+    let age = ichor::runtime::clock::now().duration_since(at);
+    ensure!(age.abs().as_mins() < 5, "{at}");
+
+    git.file("lines-own")?["spec"]["patch"] = json!(text);
+    for _ in 0..2 {
+        ensure_eq!(git.apply().await?, "");
+    }
+    ensure_eq!(annotations(git).await?, edited);
+
+    git.file("lines-own")?["spec"]["patch"] = committed;
+    let changed = git.apply().await?;
+    ensure_eq!(
+        changed.trim(),
+        "TalosConfigPatch/ichor-system/lines-own configured"
+    );
+    ensure_eq!(annotations(git).await?[EDITED_BY], before[EDITED_BY]);
+    ensure_eq!(git.apply().await?, "");
+    Ok(())
 }
 
 async fn refusals(mut git: Repository) -> Result<()> {

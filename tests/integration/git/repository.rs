@@ -153,9 +153,15 @@ impl Repository {
     }
 
     pub async fn commit(&mut self) -> Result<()> {
-        check_output(&self.sync().await?, 0, &[])?;
+        self.apply().await.map(drop)
+    }
+
+    /// Applies the files. Returns a line for each object that Flux has changed.
+    pub async fn apply(&mut self) -> Result<String> {
+        let output = self.sync().await?;
+        check_output(&output, 0, &[])?;
         self.applied.clone_from(&self.files);
-        Ok(())
+        Ok(output.out)
     }
 
     /// Requires that the commit is refused with these words, and reverts it.

@@ -428,6 +428,8 @@ fn collect_facts<K: AdmissionKind>(
         caller: request.user_info.username.clone().unwrap_or_default(),
         review: request.uid.clone(),
         caller_uid: request.user_info.uid.clone().filter(|uid| !uid.is_empty()),
+        // The managed fields have no time for an edit that only removes a field.
+        reviewed_at: format!("{:.0}", (state.0.settings.clock)()),
         requested_at: created
             .and_then(Stored::changed_at)
             .map(|at| at.to_string()),

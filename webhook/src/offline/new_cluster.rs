@@ -20,6 +20,7 @@ pub fn check_new_cluster(
         caller: String::new(),
         review: String::new(),
         caller_uid: None,
+        reviewed_at: String::new(),
         requested_at: None,
         namespace: settings.namespace.clone(),
         name: cluster.name_any(),

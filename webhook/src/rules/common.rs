@@ -8,20 +8,21 @@ use crate::rules::copies;
 use ichor_core::common::warning::{Warning, WarningKind};
 use ichor_crds::text::{is_hidden, quoted};
 use ichor_crds::{
-    COPIED, DECIDED_BY, DECISION_ID, LocalReference, NodeAddress, REQUEST_ID, REQUESTED_AT,
-    REQUESTED_BY, REQUESTED_BY_UID, is_request_id,
+    COPIED, DECIDED_AT, DECIDED_BY, DECISION_ID, EDITED_AT, EDITED_BY, LocalReference, NodeAddress,
+    REQUEST_ID, REQUESTED_AT, REQUESTED_BY, REQUESTED_BY_UID, is_request_id,
 };
+use jiff::Timestamp;
 use serde::Serialize;
 use serde_json::Value;
 use std::collections::{HashMap, HashSet};
 use std::str::FromStr;
 
 /// The annotations that only admission writes [record-the-requester]: name and UID of the creator, time of the creation,
-/// name of the person who decided, ID of the decision and of the last request that changed the spec, and the mark of a copy.
+/// who has last edited and decided and when, ID of the decision and of the last request that changed the spec, and the mark of a copy.
 pub(crate) fn recorded_annotations<K: AdmissionKind>(
     facts: &Facts<K>,
     spec_changes: bool,
-) -> [(&'static str, Option<&str>); 7] {
+) -> [(&'static str, Option<&str>); 10] {
     let was = |key: &str| facts.old_annotations.get(key).map(String::as_str);
     let (caller, uid) = (Some(facts.caller.as_str()), facts.caller_uid.as_deref());
     let (by, by_uid, at, copied) = if let Change::Create { .. } = facts.change {
@@ -32,10 +33,22 @@ pub(crate) fn recorded_annotations<K: AdmissionKind>(
         let (by, by_uid) = (was(REQUESTED_BY), was(REQUESTED_BY_UID));
         (by, by_uid, was(REQUESTED_AT), kept)
     };
-    let (decided, decision) = if K::decides(facts) {
-        (caller, Some(facts.review.as_str()))
+    let now = Some(facts.reviewed_at.as_str());
+    let (edited_by, edited_at) = if is_edit(facts, spec_changes) {
+        (caller, now)
     } else {
-        (was(DECIDED_BY), was(DECISION_ID))
+        (was(EDITED_BY), was(EDITED_AT))
+    };
+    let decides = K::decides(facts);
+    let (decided_by, decided_at) = if decides {
+        (caller, now)
+    } else {
+        (was(DECIDED_BY), was(DECIDED_AT))
+    };
+    let decision = if decides && K::HAS_DECISION_ID {
+        Some(facts.review.as_str())
+    } else {
+        was(DECISION_ID)
     };
     let request = if spec_changes {
         Some(facts.review.as_str())
@@ -46,11 +59,19 @@ pub(crate) fn recorded_annotations<K: AdmissionKind>(
         (REQUESTED_BY, by),
         (REQUESTED_BY_UID, by_uid),
         (REQUESTED_AT, at),
-        (DECIDED_BY, decided),
+        (EDITED_BY, edited_by),
+        (EDITED_AT, edited_at),
+        (DECIDED_BY, decided_by),
+        (DECIDED_AT, decided_at),
         (DECISION_ID, decision),
         (REQUEST_ID, request),
         (COPIED, copied),
     ]
+}
+
+/// Whether the caller is the author of the new spec of a declaration. The author of a restored object is not known.
+fn is_edit<K: AdmissionKind>(facts: &Facts<K>, spec_changes: bool) -> bool {
+    K::IS_DECLARATION && spec_changes && !facts.is_exported
 }
 
 /// Rejects changes of the annotations that admission records. They may be missing if the mutating webhook did not run.
@@ -59,14 +80,20 @@ pub(crate) fn only_admission_records<K: AdmissionKind>(facts: &Facts<K>) -> Vec<
         return Vec::new();
     }
     let spec_changes = facts.spec().is_some();
+    let edits = is_edit(facts, spec_changes);
+    let decides = K::decides(facts);
     let forged = |(key, want): &(&str, Option<&str>)| {
         let (now, was) = (facts.annotations.get(*key), facts.old_annotations.get(*key));
         // Each webhook gets its own review, so the ID from the mutating webhook is unknown here.
         if *key == REQUEST_ID && spec_changes {
             return now.is_some_and(|id| !is_request_id(id));
         }
-        if *key == DECISION_ID && K::decides(facts) {
+        if *key == DECISION_ID && K::HAS_DECISION_ID && decides {
             return now.is_some() && now != facts.annotations.get(REQUEST_ID);
+        }
+        // Neither is its time, and it may have run on a replica with another clock.
+        if (*key == EDITED_AT && edits) || (*key == DECIDED_AT && decides) {
+            return now.map_or(was.is_some(), |at| at.parse::<Timestamp>().is_err());
         }
         now.map(String::as_str) != *want && !(now.is_none() && was.is_none())
     };

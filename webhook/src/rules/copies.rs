@@ -5,18 +5,22 @@
 use crate::request::{AdmissionKind, Facts, Origin, Snapshot};
 use ichor_core::git::repeats::WHY_COPY;
 use ichor_crds::{
-    COPIED, DECIDED_BY, DECISION_ID, REQUEST_ID, REQUESTED_AT, REQUESTED_BY, REQUESTED_BY_UID, YES,
+    COPIED, DECIDED_AT, DECIDED_BY, DECISION_ID, EDITED_AT, EDITED_BY, REQUEST_ID, REQUESTED_AT,
+    REQUESTED_BY, REQUESTED_BY_UID, YES,
 };
 use jiff::Timestamp;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The annotations that only admission writes.
-pub(crate) const ADMISSION_RECORDS: [&str; 7] = [
+pub(crate) const ADMISSION_RECORDS: [&str; 10] = [
     REQUESTED_BY,
     REQUESTED_BY_UID,
     REQUESTED_AT,
+    EDITED_BY,
+    EDITED_AT,
     DECIDED_BY,
+    DECIDED_AT,
     DECISION_ID,
     REQUEST_ID,
     COPIED,

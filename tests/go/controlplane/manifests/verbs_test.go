@@ -234,6 +234,53 @@ func TestAccessRequestsWithoutWebhook(t *testing.T) {
 	})
 }
 
+// TestAuthorsWithoutWebhook tests that only a real edit or decision can name its caller, and nobody else.
+func TestAuthorsWithoutWebhook(t *testing.T) {
+	plane := withoutWebhook(t)
+	const (
+		byHand = " is set by admission and cannot be set or changed by hand"
+		uuid   = "4c4c4544-0042-3510-8052-b4c04f463177"
+		noon   = `"2026-12-01T12:00:00Z"`
+		later  = `"2026-12-01T13:00:00Z"`
+	)
+	stamp := func(verb, user, at string) string {
+		return fmt.Sprintf(`"ichor.maesh.dev/%[1]s-by":%[2]s,"ichor.maesh.dev/%[1]s-at":%[3]s`, verb, user, at)
+	}
+	change := func(resource, name string) func(annotations, spec string) []string {
+		return func(annotations, spec string) []string {
+			return patched(resource, name, `{"metadata":{"annotations":{`+annotations+`}},"spec":{`+spec+`}}`)
+		}
+	}
+	worker, reboot := change("talosmachine", uuid), change("talosoperation", "reboot")
+	named := func(annotations string) string {
+		return strings.Replace(machine(uuid, "Pending"), "name: "+uuid, "name: "+uuid+", "+by(annotations), 1)
+	}
+	inForce(t, plane, byHand, named("edited-by: mallory"), append(create, ada...)...)
+	attempts(t, plane, []attempt{
+		{"created in another name", ada, create, named("edited-by: olga"), "edited-by" + byHand},
+		{"an approver of a pending machine", ada, create, named("decided-by: ada"), "decided-by" + byHand},
+		{"created", ada, create, named("edited-by: ada,edited-at: " + noon), ""},
+		{"an editor without an edit", april, worker(stamp("edited", `"april"`, later), ""), "", "edited-by" + byHand},
+		{"a time without an edit", ada, worker(stamp("edited", `"ada"`, later), ""), "", "edited-at" + byHand},
+		{"an edit without an editor", ada, worker(stamp("edited", "null", "null"), `"hostname":"a"`), "", "edited-by" + byHand},
+		{"an edit with a bad time", ada, worker(stamp("edited", `"ada"`, `"now"`), `"hostname":"a"`), "", "edited-at" + byHand},
+		{"a new time for another editor", april, worker(stamp("edited", `"ada"`, later), `"hostname":"a"`), "", "edited-at" + byHand},
+		{"an edit through an earlier webhook", april, worker("", `"hostname":"a"`), "", ""},
+		{"an edit", april, worker(stamp("edited", `"april"`, later), `"hostname":"b"`), "", ""},
+		{"approved in another name", april, worker(stamp("decided", `"ada"`, noon), `"approval":"Approved"`), "", "decided-by" + byHand},
+		{"approved", april, worker(stamp("decided", `"april"`, noon), `"approval":"Approved"`), "", ""},
+		{"approved again", ada, worker(stamp("decided", `"ada"`, noon), `"hostname":"c"`), "", "decided-by" + byHand},
+		{"an operation", olga, create, operation("name: reboot", "reboot", "node: {name: worker-1}"), ""},
+		{"an editor of an operation", olga, reboot(stamp("edited", `"olga"`, noon), `"paused":true`), "", "edited-by" + byHand},
+		{"a pause as a decision", olga, reboot(stamp("decided", `"olga"`, noon), `"paused":true`), "", "decided-by" + byHand},
+		{"a pause", olga, reboot("", `"paused":true`), "", ""},
+		{"resumed", olga, reboot(stamp("decided", `"olga"`, noon), `"paused":false`), "", ""},
+		{"without windows", ada, reboot(stamp("decided", `"ada"`, noon), `"ignoreMaintenanceWindows":true`), "", ""},
+		{"retried", olga, reboot(stamp("decided", `"olga"`, later)+`,"ichor.maesh.dev/retry":"true"`, ""), "", ""},
+		{"a loss confirmed", ada, reboot(stamp("decided", `"ada"`, later), `"confirmDataLoss":["db/data"]`), "", ""},
+	})
+}
+
 // A user needs the right to get a Secret that Ichor reads for them.
 func TestSecretsWithoutWebhook(t *testing.T) {
 	plane := withoutWebhook(t)

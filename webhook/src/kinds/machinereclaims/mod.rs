@@ -108,6 +108,16 @@ impl AdmissionKind for MachineReclaim {
         })
     }
 
+    /// Whether the request confirms the wipe with the right UUID, or adds the name of the cluster to that.
+    fn decides(facts: &Facts) -> bool {
+        let Change::Spec { spec, old, status } = &facts.change else {
+            return false;
+        };
+        let confirms =
+            typed(spec) != typed(old) || spec.confirm_cluster_name != old.confirm_cluster_name;
+        confirms && matched(spec, status)
+    }
+
     /// Keeps the stored spelling of an address and a UUID.
     fn defaults(facts: &Facts) -> Vec<DefaultValue> {
         let Some((spec, old)) = facts.change_of_spec() else {

@@ -18,6 +18,7 @@ type Facts = crate::request::Facts<TalosAccessRequest>;
 impl AdmissionKind for TalosAccessRequest {
     const KIND: &'static str = "TalosAccessRequest";
     const PATHS: Paths = paths!("talosaccessrequests");
+    const HAS_DECISION_ID: bool = true;
     /// The cluster of the request.
     type Findings = Option<ClusterLookup>;
 

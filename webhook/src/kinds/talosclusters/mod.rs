@@ -63,6 +63,7 @@ pub(crate) struct Findings {
 impl AdmissionKind for TalosCluster {
     const KIND: &'static str = "TalosCluster";
     const PATHS: Paths = paths!("talosclusters");
+    const IS_DECLARATION: bool = true;
     type Findings = Findings;
 
     const FIELDS: &'static [FieldRule<Self>] = &[

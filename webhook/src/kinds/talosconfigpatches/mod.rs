@@ -48,6 +48,7 @@ pub(crate) struct Findings {
 impl AdmissionKind for TalosConfigPatch {
     const KIND: &'static str = "TalosConfigPatch";
     const PATHS: Paths = paths!("talosconfigpatches");
+    const IS_DECLARATION: bool = true;
     /// A patch is tested on whole configurations.
     const IS_SLOW: bool = true;
     const REPLACEMENTS: &'static [Replacement] = &[

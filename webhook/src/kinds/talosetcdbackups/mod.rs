@@ -31,6 +31,7 @@ pub(crate) struct Findings {
 impl AdmissionKind for TalosEtcdBackup {
     const KIND: &'static str = "TalosEtcdBackup";
     const PATHS: Paths = paths!("talosetcdbackups");
+    const IS_DECLARATION: bool = true;
     const REPLACEMENTS: &'static [Replacement] = &[Replacement {
         added: "encryption",
         replaced: "noEncryption",

@@ -58,6 +58,7 @@ pub(crate) struct Findings {
 impl AdmissionKind for TalosMachine {
     const KIND: &'static str = "TalosMachine";
     const PATHS: Paths = paths!("talosmachines");
+    const IS_DECLARATION: bool = true;
     type Findings = Findings;
 
     const FIELDS: &'static [FieldRule<Self>] = &[
@@ -143,6 +144,14 @@ impl AdmissionKind for TalosMachine {
 
     fn compared_values(spec: &TalosMachineSpec) -> Vec<(&'static str, String)> {
         unique::values(spec)
+    }
+
+    /// Whether the machine becomes approved. A restored machine was approved earlier, perhaps by somebody else.
+    fn decides(facts: &Facts) -> bool {
+        let is_approved = |spec: &TalosMachineSpec| spec.approval == Approval::Approved;
+        facts.spec().is_some_and(is_approved)
+            && !facts.old().is_some_and(is_approved)
+            && !facts.is_exported
     }
 
     /// Keeps the stored spelling of a UUID, an address and a MAC address.

@@ -151,6 +151,20 @@ impl AdmissionKind for TalosOperation {
         facts.created().and_then(permission).is_some()
     }
 
+    /// Whether the request lets the operation go on after a failure, a pause, a closed window or a finding.
+    fn decides(facts: &Facts) -> bool {
+        let resumes = facts.change_of_spec().is_some_and(|(new, old)| {
+            let unpauses = old.paused == Some(true) && new.paused != Some(true);
+            let ignores_windows = new.ignore_maintenance_windows == Some(true)
+                && old.ignore_maintenance_windows != Some(true);
+            unpauses
+                || ignores_windows
+                || has_new_entry(&new.accept, &old.accept)
+                || has_new_entry(&new.confirm_data_loss, &old.confirm_data_loss)
+        });
+        resumes || facts.retried.is_some()
+    }
+
     fn defaults(facts: &Facts) -> Vec<DefaultValue> {
         let machine = node::kept(facts).map(|name| ("/node/machine", Value::String(name)));
         machine.into_iter().collect()
@@ -237,6 +251,10 @@ fn resumed_wipe(facts: &Facts) -> Option<&TalosOperationSpec> {
         None => (unpaused?.1, facts.status()?),
     };
     wipe::guards_resume(spec, status.stage.as_deref()).then_some(spec)
+}
+
+fn has_new_entry<T: PartialEq>(list: &[T], old: &[T]) -> bool {
+    list.iter().any(|entry| !old.contains(entry))
 }
 
 /// Returns the permission that a kind needs beside `create` [dedicated-verbs].

@@ -38,6 +38,7 @@ pub(crate) struct Findings {
 impl AdmissionKind for TalosStorage {
     const KIND: &'static str = "TalosStorage";
     const PATHS: Paths = paths!("talosstorages");
+    const IS_DECLARATION: bool = true;
     type Findings = Findings;
 
     const FIELDS: &'static [FieldRule<Self>] = &[

@@ -1,5 +1,6 @@
 //! Tests for every kind.
 
+mod authors;
 mod blank;
 mod caches;
 mod copies;

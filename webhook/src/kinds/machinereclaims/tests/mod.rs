@@ -94,6 +94,7 @@ pub(super) fn snapshot(change: Change) -> Snapshot {
         caller: "alice".to_owned(),
         review: REVIEW.to_owned(),
         caller_uid: None,
+        reviewed_at: "2026-12-01T12:00:00Z".to_owned(),
         requested_at: None,
         namespace: "ichor-system".to_owned(),
         name: "reclaim-x7k2p".to_owned(),
