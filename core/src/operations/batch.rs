@@ -367,7 +367,7 @@ fn end_departed(facts: &OperationFacts, entries: &mut [MachineOperationStatus]) 
             entry.phase = Completed;
         } else if Kind::of(spec).has_batches() {
             entry.phase = Held;
-            entry.message = Some("it has left the cluster".to_owned());
+            entry.message = Some(super::tally::HAS_LEFT.to_owned());
         } else {
             continue;
         }

@@ -5,7 +5,7 @@ use super::kinds::{Kind, all_steps, next_stage, planner};
 use super::reboot_policy::{is_policy_reboot, is_rolling};
 use super::record::recorded;
 use super::status::Draft;
-use super::{Halt, OperationFacts, Report, Settings, Wait};
+use super::{Halt, OperationFacts, Report, Settings, Wait, tally};
 use crate::cluster::roles::missing_after_removal;
 use crate::common::text::{LINE_MAX, shorten};
 use crate::operations::steps::{Progress, Purpose, State, Step, pull};
@@ -218,6 +218,8 @@ fn set_progress(facts: &OperationFacts, mut draft: Draft) -> Draft {
     let kind = Kind::of(spec);
     let steps = planner(spec, draft.stage()).map_or_default(|planner| planner.steps());
     let prefix = draft.stage().map_or_default(|stage| format!("{stage}: "));
+    let expected = tally::expected(facts, draft.machines());
+    draft.set_expected_machines(expected);
     let entries = draft.machines();
     let describe_step = |entry: &MachineOperationStatus| {
         let step = steps
@@ -238,11 +240,8 @@ fn set_progress(facts: &OperationFacts, mut draft: Draft) -> Draft {
     if let Some((reason, text)) = current_step {
         return draft.running(reason, &text);
     }
-    let left = entries
-        .iter()
-        .filter(|entry| matches!(entry.phase, Pending | InProgress))
-        .count();
-    let text = format!("{prefix}{left} of {} machines are left", entries.len());
+    let tally::Tally { left, total } = tally::Tally::new(entries, expected);
+    let text = format!("{prefix}{left} of {total} machines are left");
     draft.running(IN_PROGRESS, &text)
 }
 

@@ -43,6 +43,7 @@ pub mod shutdown;
 mod simulation_tests;
 mod status;
 pub mod steps;
+pub mod tally;
 #[cfg(test)]
 pub(crate) mod tests;
 mod transition;

@@ -108,6 +108,11 @@ impl Draft {
         self.status.reboot_order = order;
     }
 
+    /// Records how many machines a rollout expects.
+    pub(super) fn set_expected_machines(&mut self, count: Option<i32>) {
+        self.status.expected_machines = count;
+    }
+
     /// Returns the name of the current stage.
     pub(super) fn stage(&self) -> Option<&str> {
         self.status.stage.as_deref()

@@ -13,6 +13,9 @@ use ichor_crds::conditions::{COMPLETE, PULL_KEEPS_FAILING, SHUTDOWN, WAITING};
 use ichor_crds::{OperationPhase, RETRY, TalosOperation, YES, is_copied};
 use kube::ResourceExt as _;
 
+/// The [`word`] of an operation that Ichor has yet to begin, and that waits for nothing else.
+pub const NOT_STARTED: &str = "Pending";
+
 /// The state of an operation for a person.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum State<'a> {
@@ -55,7 +58,7 @@ pub fn word(operation: &TalosOperation) -> &'static str {
     match State::of(operation) {
         State::Working if is_scheduled(operation) && impasse(operation).is_none() => SCHEDULED,
         State::Working if waiting_reason(operation).is_some() => DELAYED,
-        State::Working if phase(operation) == OperationPhase::Pending => "Pending",
+        State::Working if phase(operation) == OperationPhase::Pending => NOT_STARTED,
         State::Working => "InProgress",
         State::ShutDown => "ShutDown",
         State::Paused => "Paused",

@@ -13,7 +13,7 @@ use ichor_crds::conditions::{
 use k8s_openapi::jiff::Timestamp;
 use std::fmt;
 
-const NOT_KNOWN: &str = "not known";
+pub(super) const NOT_KNOWN: &str = "not known";
 const DEGRADED: &str = "degraded";
 const CHANGE_FAILED: &str = "change failed";
 const IN_PROGRESS: &str = "in progress";
@@ -74,6 +74,24 @@ impl Inventory {
         }
     }
 
+    /// Names the first version of a machine that differs from the spec: `Talos v1.13.9 instead of v1.14.0`.
+    fn other_version(&self, name: &str) -> Option<String> {
+        let machine = self.machines.get(name)?;
+        let wanted = self
+            .clusters
+            .get(&machine.cluster)?
+            .wanted_versions
+            .as_ref()?;
+        let mut products = ["Talos", "Kubernetes"]
+            .into_iter()
+            .zip(wanted)
+            .zip(&machine.versions);
+        products.find_map(|((product, wanted), runs)| {
+            let runs = runs.as_ref().filter(|runs| *runs != wanted)?;
+            Some(format!("{product} {runs} instead of {wanted}"))
+        })
+    }
+
     /// Returns the kind and the version of each upgrade of a cluster that waits for a maintenance
     /// window.
     fn scheduled_upgrades(&self, cluster: &str) -> Vec<&(OperationKind, String)> {
@@ -120,7 +138,12 @@ impl Inventory {
             (progress(&state), Level::Waiting)
         } else if state.level == Level::Working {
             degradation.map_or_else(
-                || progress_of_spec_match(self.spec_match(name)),
+                || match self.spec_match(name) {
+                    SpecMatch::OtherVersions if let Some(words) = self.other_version(name) => {
+                        (words, Level::Waiting)
+                    }
+                    other => progress_of_spec_match(other),
+                },
                 |words| (words.to_owned(), Level::Waiting),
             )
         } else if state.level == Level::Broken
@@ -257,9 +280,8 @@ impl Item {
 /// Returns the progress and the level of a machine that has no work left.
 fn progress_of_spec_match(spec_match: SpecMatch) -> (String, Level) {
     let (words, level) = match spec_match {
-        SpecMatch::OtherVersions | SpecMatch::OtherImage => {
-            ("differs from the spec", Level::Waiting)
-        }
+        SpecMatch::OtherVersions => (OTHER_VERSIONS, Level::Waiting),
+        SpecMatch::OtherImage => ("image differs from the spec", Level::Waiting),
         SpecMatch::UpgradeScheduled => (UPGRADE_SCHEDULED, Level::Inactive),
         SpecMatch::ClusterNotRead => ("spec not known", Level::NotKnown),
         SpecMatch::OnlyWatched => ("only watched", Level::Working),

@@ -579,12 +579,18 @@ fn set_condition(machine: &mut Value, kind: &str, status: &str, reason: &str) {
 
 #[test]
 fn only_a_machine_with_the_versions_of_the_spec_is_up_to_date() {
-    let differs = ["differs from the spec", "versions differ from the spec"];
+    let differs = |words| [words, "versions differ from the spec"];
+    let old_talos = differs("Talos v1.13.9 instead of v1.14.0");
     for (talos, kubernetes, unread, want) in [
         ("v1.14.0", Some("v1.37.0-slim"), "", ["up to date"; 2]),
-        ("v1.13.9", Some("v1.37.0"), "", differs),
-        ("v1.14.0", Some("v1.36.1"), "", differs),
-        ("v1.13.9", None, "", differs),
+        ("v1.13.9", Some("v1.37.0"), "", old_talos),
+        (
+            "v1.14.0",
+            Some("v1.36.1"),
+            "",
+            differs("Kubernetes v1.36.1 instead of v1.37.0"),
+        ),
+        ("v1.13.9", None, "", old_talos),
         ("v1.14.0", None, "", ["versions not known"; 2]),
         (
             "v1.14.0",

@@ -94,6 +94,9 @@ pub struct TalosOperationStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub stage: Option<String>,
+    /// Number of machines that a rollout expects, if status.machines has more or fewer. For example, rebootPolicy lists only those that may reboot now.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expected_machines: Option<i32>,
     /// Machines of the operation or of its current stage, in the order in which they are processed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 2048))]

@@ -5,9 +5,10 @@ use crate::actions::text::rows::visible;
 use crate::actions::text::{clock, columns, words};
 use crate::runtime::clock::elapsed;
 use ichor_core::OperationExt as _;
+use ichor_core::operations::tally::{Tally, has_left};
 use ichor_core::operations::{Kind, Request, stage_titles};
 use ichor_core::operations::{step_label, was_not_asked};
-use ichor_core::overview::operation::{failure, phase, word};
+use ichor_core::overview::operation::{NOT_STARTED, failure, phase, word};
 use ichor_crds::{
     MachineOperationPhase, MachineOperationStatus, OperationKind, OperationPhase, TalosOperation,
 };
@@ -17,10 +18,13 @@ use std::cmp::Ordering;
 /// `talosUpgrade v1.14.2 → v1.14.3   cluster prod   InProgress   2 of 6`
 pub fn headline(operation: &TalosOperation) -> String {
     let cluster = &operation.spec.cluster_ref.name;
+    let state = match word(operation) {
+        NOT_STARTED => "not started yet",
+        other => other,
+    };
     let line = format!(
-        "{}   cluster {cluster}   {}   {}",
+        "{}   cluster {cluster}   {state}   {}",
         subject(operation),
-        word(operation),
         progress(operation)
     );
     visible(line.trim_end())
@@ -30,11 +34,11 @@ pub fn headline(operation: &TalosOperation) -> String {
 pub fn progress(operation: &TalosOperation) -> String {
     let phase = phase(operation);
     let machines = operation.status.iter().flat_map(|status| &status.machines);
-    let not_asked = match machines
+    let passed_over = machines
         .clone()
         .filter(|machine| is_passed_over(operation, machine))
-        .count()
-    {
+        .count();
+    let not_asked = match passed_over {
         0 => String::new(),
         number => format!(", {number} not asked"),
     };
@@ -48,7 +52,7 @@ pub fn progress(operation: &TalosOperation) -> String {
     let count = format!(
         "{} of {}",
         machines.iter().filter(is_done).count(),
-        machines.len()
+        Tally::of(operation).total.saturating_sub(passed_over)
     );
     let all = stages(operation);
     match all
@@ -227,6 +231,7 @@ pub fn machine_state<'a>(
             .as_deref()
             .map_or("started", |id| step_label(&operation.spec, id)),
         MachineOperationPhase::Stopped => "stopped",
+        MachineOperationPhase::Held if has_left(machine) => "removed",
         MachineOperationPhase::Held => "held",
         MachineOperationPhase::Completed => "done",
     }
@@ -278,7 +283,7 @@ mod tests {
             (
                 json!({"kind": "kubernetesUpgrade", "kubernetesUpgrade": {"version": "v1.37.2"}}),
                 json!({}),
-                "kubernetesUpgrade v1.37.2   cluster prod   Pending",
+                "kubernetesUpgrade v1.37.2   cluster prod   not started yet",
             ),
             (
                 json!({"kind": "kubernetesUpgrade", "kubernetesUpgrade": {"version": "v1.37.2"}}),

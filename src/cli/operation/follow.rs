@@ -12,8 +12,9 @@ use crate::cli::screen::{Label, Line, Screen};
 use crate::runtime::clock;
 use anyhow::{Context as _, bail};
 use ichor_core::operations::shutdown::is_incomplete;
+use ichor_core::operations::tally::Tally;
 use ichor_core::overview::sentences;
-use ichor_core::overview::watch::{pace_in_words, steps_after_leaving};
+use ichor_core::overview::watch::{rollout_time_left, steps_after_leaving};
 use ichor_crds::TalosOperation;
 use k8s_openapi::jiff::Timestamp;
 use kube::{Client, ResourceExt as _};
@@ -167,13 +168,27 @@ impl Progress {
         let is_current = observed == operation.metadata.generation;
         let waits = message(operation).filter(|_| is_going_on && is_current);
         let waits = waits.map(|text| (text.to_owned(), Line::step(Label::Wait, text)));
-        // The mean changes with each machine, but is shown only once.
-        let pace = pace_in_words(operation).filter(|_| is_going_on);
-        let pace = pace.map(|text| ("pace".to_owned(), Line::step(Label::Note, text)));
-        let lines = steps.chain(waits).chain(pace);
+        let estimate = estimate(operation, now).filter(|_| is_going_on);
+        let lines = steps.chain(waits).chain(estimate);
         let new = lines.filter(|(text, _)| self.0.insert(text.clone()));
         new.map(|(_, line)| line).collect()
     }
+}
+
+/// Says how far a rollout has come, and how long it goes on. The text beside the line changes only
+/// with the count, so that there is one estimate after each machine.
+fn estimate(operation: &TalosOperation, now: Timestamp) -> Option<(String, Line)> {
+    let time = rollout_time_left(operation, now)?;
+    let Tally { left, total } = Tally::of(operation);
+    let count = format!("{left} of {total} machines to go");
+    let line = Line::step(Label::Note, format!("{count}, {time}"));
+    let stage = operation
+        .status
+        .as_ref()?
+        .stage
+        .as_deref()
+        .unwrap_or_default();
+    Some((format!("{stage} {count}"), line))
 }
 
 #[cfg(test)]
@@ -197,10 +212,11 @@ mod tests {
     }
 
     #[test]
-    fn the_pace_of_a_rollout_is_shown_after_its_first_machine() {
+    fn the_time_of_a_rollout_is_estimated_after_its_first_machine() {
         let machines = json!([
             {"name": "a", "phase": "Completed", "startedAt": "2026-12-01T12:00:00Z", "completedAt": "2026-12-01T12:03:00Z"},
-            {"name": "b", "phase": "Pending"},
+            {"name": "b", "phase": "Pending", "batch": 2},
+            {"name": "c", "phase": "Pending", "batch": 3},
         ]);
         let mut rollout = operation(&json!({"phase": "InProgress", "machines": machines}));
         rollout.spec.node = None;
@@ -208,7 +224,10 @@ mod tests {
         let mut progress = Progress::default();
         let lines = progress.new_lines(&rollout, Timestamp::UNIX_EPOCH);
         let last = lines.last().expect("a line").render(false);
-        assert_eq!(last, "note      a machine takes about 3 minutes");
+        assert_eq!(
+            last,
+            "note      2 of 3 machines to go, about 6 minutes left"
+        );
         let again = progress.new_lines(&rollout, Timestamp::UNIX_EPOCH);
         assert!(again.is_empty());
     }

@@ -71,7 +71,7 @@ async fn all_views_give_each_machine_the_same_state() -> Result<()> {
     let current = ("cp", "healthy, up to date", "Working", None);
     let outdated = (
         "outdated",
-        "healthy, differs from the spec",
+        "healthy, Talos v1.12.11 instead of v1.13.9",
         "Working",
         None,
     );

@@ -660,7 +660,7 @@ async fn nothing_changes_before_all_machines_are_checked_and_a_deleted_upgrade_c
     nodes[0].hold_api_server(true);
     target.retry("halfway").await?;
     let waits = |it: &TalosOperation| {
-        format!("{:?}", it.status).contains("kube-apiserver is not ready with v1.37.2")
+        format!("{:?}", it.status).contains("kube-apiserver to become ready with v1.37.2")
     };
     target.seen("halfway", waits).await?;
     target

@@ -16,8 +16,12 @@ use ichor_crds::conditions::machine as reason;
 
 /// Holds a change with `ChangePending` while more edits may follow.
 pub(crate) fn pending_edits_hold(facts: &Facts) -> Option<Hold> {
-    let text =
-        "Ichor first waits briefly for further edits, and other machines may get the change first";
+    // The message stays while the machine waits for its turn. A new machine has no turn.
+    let text = if facts.waiting().is_some() {
+        "Ichor waits briefly for further edits before it configures the machine"
+    } else {
+        "Ichor first waits briefly for further edits, and other machines may get the change first"
+    };
     Some(Hold::time(
         reason::CHANGE_PENDING,
         text,

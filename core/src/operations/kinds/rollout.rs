@@ -7,6 +7,7 @@ use crate::MachineExt as _;
 use crate::cluster::manifests::source_machine;
 use crate::common::text::listed;
 use crate::operations::steps::delivery::NO_LONGER_NEEDED;
+use crate::operations::tally::{Tally, is_counted};
 use crate::talos::membership::is_powered_off;
 use ichor_crds::{
     MachineOperationPhase, MachineOperationStatus, MachineRole, TalosCluster, TalosMachine,
@@ -88,10 +89,8 @@ pub(super) fn result(outcome: &str, machines: &[MachineOperationStatus]) -> Stri
         .iter()
         .filter(|entry| entry.phase == MachineOperationPhase::Completed)
         .count();
-    let result = format!(
-        "{completed} of {} selected machines {outcome}",
-        machines.len()
-    );
+    let total = Tally::new(machines, None).total;
+    let result = format!("{completed} of {total} selected machines {outcome}");
     with_notes(result, machines)
 }
 
@@ -113,6 +112,7 @@ pub(super) fn note_of(entry: &MachineOperationStatus) -> Option<String> {
 pub(super) fn with_notes(result: String, machines: &[MachineOperationStatus]) -> String {
     let notes: Vec<_> = machines
         .iter()
+        .filter(|entry| is_counted(entry))
         .filter_map(|entry| {
             let name = entry.hostname.as_ref().unwrap_or(&entry.name);
             Some(format!("{name} ({})", note_of(entry)?))

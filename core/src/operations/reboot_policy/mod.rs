@@ -15,7 +15,7 @@ mod start;
 #[cfg(test)]
 mod tests;
 
-use crate::last_change::reboot_record;
+use crate::last_change::{pending_change_id, reboot_record};
 pub(crate) use crate::machines::{RebootProgress, is_rolling};
 pub(crate) use progress::progress;
 pub(super) use revise::{is_uncordoning, revised_entries};
@@ -23,7 +23,8 @@ pub(crate) use start::decide;
 pub use start::missing_operation;
 
 use super::kinds::Request;
-use crate::talos::membership::{is_ready, is_running};
+use crate::talos::membership::{is_ready, is_running, ready};
+use ichor_crds::conditions::machine as reason;
 use ichor_crds::{AUTOMATIC, RebootRecord, TalosCluster, TalosMachine, TalosOperation};
 use kube::ResourceExt as _;
 
@@ -54,6 +55,14 @@ pub fn affects_operation(before: &TalosMachine, now: &TalosMachine) -> bool {
 /// Whether a machine may reboot now, and its pending configuration has this hash.
 pub fn is_wanted(cluster: &TalosCluster, machine: &TalosMachine, hash: &str) -> bool {
     due_reboot(cluster, machine).is_some_and(|record| record.config_hash.as_deref() == Some(hash))
+}
+
+/// Whether the policy is likely to reboot a machine, even if it is not due now. A machine that waits
+/// for the end of a commit has not been asked yet whether it needs a reboot.
+pub(super) fn may_follow(cluster: &TalosCluster, machine: &TalosMachine) -> bool {
+    let is_undecided = is_running(machine)
+        && ready(machine).is_some_and(|ready| ready.reason == reason::CHANGE_PENDING);
+    may_reboot(cluster, machine) && (pending_change_id(machine).is_some() || is_undecided)
 }
 
 /// Returns `status.reboot` of a machine that may reboot now. The specs are checked too, because the

@@ -14,6 +14,7 @@ use crate::machines::change::claims::is_failing_after_boot;
 use crate::operations::kinds::{MACHINES_MAX, canary, one_at_a_time};
 use crate::operations::steps::delivery::NO_LONGER_NEEDED;
 use crate::operations::steps::{Step, window};
+use crate::operations::tally::HAS_LEFT;
 use crate::operations::{CONSENT, OperationFacts, worker_first};
 use crate::talos::membership::{is_healthy, is_powered_off, is_ready, is_running, is_silent};
 use crate::{MachineExt as _, OperationExt as _};
@@ -48,7 +49,7 @@ fn revise(entry: &mut MachineOperationStatus, cluster: &TalosCluster, facts: &Op
         .iter()
         .find(|machine| machine.name_any() == entry.name)
     else {
-        give_up(entry, "it has left the cluster", facts);
+        give_up(entry, HAS_LEFT, facts);
         return;
     };
     if entry.step.as_deref() == Some(Step::Uncordon.id()) {

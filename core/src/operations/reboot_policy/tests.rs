@@ -8,6 +8,7 @@ use crate::cluster::drain::Drain;
 use crate::operations::acting::reboot_request;
 use crate::operations::steps::tests::{Fake, decided, succeeded};
 use crate::operations::steps::{self, Action, Drained, Lock, Presence, Progress, Task};
+use crate::operations::tally::Tally;
 use crate::operations::tests::{SETTINGS, machine, snapshot};
 use crate::operations::{
     Entry, OperationFacts, Plan, Turn, conclude, entry, is_over, needs_lock, next, waits_for,
@@ -301,6 +302,30 @@ fn each_machine_reboots_once_even_if_its_status_is_stale() {
     assert_eq!(site.phases(), [Completed; 3]);
     assert!(is_over(&site.snapshot.operation) && site.cordoned.is_empty());
     assert!(site.decide(true).is_none());
+}
+
+#[test]
+fn the_total_includes_the_machines_that_may_not_reboot_yet() {
+    let mut site = Site::new();
+    let set_due = |site: &mut Site, is_due: bool| {
+        let status = site.machine("c").status.get_or_insert_default();
+        status.reboot.get_or_insert_default().automatic = is_due.then_some(true);
+    };
+    let mut counts = Vec::new();
+    for reconcile in 0..60 {
+        // Like a control plane, it is not due while another machine is away.
+        let is_away = site.phases().contains(&InProgress);
+        set_due(
+            &mut site,
+            reconcile > 1 && (!is_away || site.reboots.len() > 1),
+        );
+        site.run(1);
+        let tally = Tally::of(&site.snapshot.operation);
+        counts.push((tally.left, tally.total));
+    }
+    counts.dedup();
+    assert_eq!(counts, [(3, 3), (2, 3), (1, 3), (0, 3)]);
+    assert_eq!(site.reboots, ["a", "b", "c"]);
 }
 
 #[test]

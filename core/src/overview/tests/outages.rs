@@ -145,7 +145,7 @@ fn a_sick_machine_with_a_staged_revert_asks_for_its_reboot() {
 #[test]
 fn an_upgrade_is_scheduled_only_if_it_will_end_every_difference() {
     let scheduled = ("upgrade scheduled", Inactive);
-    let differs = ("differs from the spec", Waiting);
+    let differs = ("Talos v1.13.9 instead of v1.14.0", Waiting);
     for (case, want) in [
         ("Talos is older", scheduled),
         ("Kubernetes is older, too", differs),

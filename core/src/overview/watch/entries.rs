@@ -1,18 +1,25 @@
 //! Words what each object of one reading is doing, and finds its pace.
 
+use super::changes::Changes;
 use super::pending::{Change, Pending, QUEUE_REASONS};
 use super::time_in_words;
 use crate::common::text::listed;
 use crate::common::time::elapsed;
-use crate::overview::inventory::{MACHINE, OPERATION, PATCH};
+use crate::overview::inventory::{CLUSTER, MACHINE, OPERATION, PATCH};
+use crate::overview::machine::UNREPORTED;
+use crate::overview::operation::NOT_STARTED;
+use crate::overview::standing::NOT_KNOWN;
 use crate::overview::{Assessment, Inventory, Item, Level, SCHEDULED, SpecMatch};
-use ichor_crds::conditions::{MACHINE_OFF, READY, machine::JOINING};
+use ichor_crds::conditions::machine::{CHANGE_PENDING, JOINING};
+use ichor_crds::conditions::{CHANGE_FAILED, MACHINE_OFF, READY};
 use k8s_openapi::jiff::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 /// The kind in the [`Subject`] of a cluster's edited objects.
 const EDITS: &str = "Edits";
+/// The kind in the [`Subject`] of a change in the history of a cluster.
+const CHANGE: &str = "Change";
 
 /// Identifies an object from one reading to the next.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -30,10 +37,8 @@ pub struct Entry {
     pub(super) state: String,
     /// The rest of the sentence, such as the time that is left. A change of it is no news.
     pub(super) detail: String,
-    /// Whether a machine may still prove the state wrong.
-    pub(super) is_premature: bool,
-    /// The generation of an applied patch. After an edit, the same state is news again.
-    pub(super) generation: Option<i64>,
+    /// Whether the entry gets no line, because that of its change or its operation says the same.
+    pub(super) is_silent: bool,
     pub(super) pace: Pace,
     pub(super) cluster: String,
 }
@@ -73,6 +78,10 @@ impl Subject {
             name: name.to_owned(),
         }
     }
+
+    pub(super) fn is_machine(&self) -> bool {
+        self.kind == MACHINE
+    }
 }
 
 impl Entry {
@@ -88,8 +97,7 @@ impl Entry {
             tone,
             state,
             detail: String::new(),
-            is_premature: false,
-            generation: None,
+            is_silent: false,
             pace,
             cluster: cluster.to_owned(),
         }
@@ -102,7 +110,7 @@ impl fmt::Display for Entry {
     }
 }
 
-/// Returns the entries of all approved machines, of other objects, and of the edits.
+/// Returns the entries of all approved machines, of other objects, of the edits and of the changes.
 pub(super) fn entries(
     inventory: &Inventory,
     pending: &Pending,
@@ -126,7 +134,7 @@ pub(super) fn entries(
             // A patch waits for as long as one of its machines is not ready, even if that machine
             // needs a person. So the machines decide.
             PATCH if is_waiting && unready_clusters.contains(&item.cluster) => continue,
-            PATCH if state.level == Level::Working => applied_patch_entry(item, name, pending),
+            PATCH => patch_entry(item),
             OPERATION if is_waiting && awaits_blocked_join(inventory, pending, name, now) => {
                 let text = format!("{}: waits for a blocked join", item.subject);
                 Entry::new(text, state.level, Pace::Idle, &item.cluster)
@@ -136,12 +144,73 @@ pub(super) fn entries(
         };
         entries.insert(Subject::new(kind, name), entry);
     }
-    for (cluster, objects) in &pending.edited {
-        let state = format!("Ichor has yet to act on {}", listed(objects));
-        let entry = Entry::new(state, Level::InProgress, Pace::Active, cluster);
-        entries.insert(Subject::new(EDITS, cluster), entry);
+    let clusters: BTreeSet<&String> = pending
+        .clusters
+        .keys()
+        .chain(pending.edited.keys())
+        .collect();
+    for cluster in clusters {
+        let changes = pending.clusters.get(cluster);
+        if let Some(entry) = edits_entry(inventory, pending, cluster, changes) {
+            entries.insert(Subject::new(EDITS, cluster), entry);
+        }
+        for report in changes.map_or_default(|changes| changes.reports(inventory, now)) {
+            let entry = Entry {
+                tone: report.tone,
+                detail: report.detail,
+                ..Entry::new(report.state, Level::Working, Pace::Idle, cluster)
+            };
+            let name = format!("{cluster}/{}", report.number);
+            entries.insert(Subject::new(CHANGE, &name), entry);
+        }
     }
     entries
+}
+
+/// Returns the entry that names the edits of a cluster until they have become a change.
+fn edits_entry(
+    inventory: &Inventory,
+    pending: &Pending,
+    cluster: &str,
+    changes: Option<&Changes>,
+) -> Option<Entry> {
+    let describe = |kind: &str, name: &str| match kind {
+        CLUSTER => format!("the edit of cluster {name}"),
+        MACHINE => format!("machine {}", inventory.label(name)),
+        PATCH => format!("patch {name}"),
+        other => format!("{}/{name}", other.to_lowercase()),
+    };
+    let edited = pending.edited.get(cluster);
+    let mut objects: BTreeSet<String> = edited
+        .into_iter()
+        .flatten()
+        .map(|(kind, name)| describe(kind, name))
+        .collect();
+    if let Some(changes) = changes {
+        let patches = changes.committed_patches().into_iter();
+        objects.extend(patches.map(|name| describe(PATCH, name)));
+        let deleted = changes.deleted_patches(inventory).into_iter();
+        objects.extend(deleted.map(|name| format!("the deletion of patch {name}")));
+    }
+    let state = if !objects.is_empty() {
+        format!(
+            "Ichor is about to act on {}",
+            listed(&Vec::from_iter(objects))
+        )
+    } else if changes.is_some_and(|changes| !changes.awaiting_commit.is_empty()) {
+        "Ichor has seen an edit, and waits briefly for further ones".to_owned()
+    } else {
+        return None;
+    };
+    let pace = if edited.is_some() {
+        Pace::Active
+    } else {
+        Pace::Idle
+    };
+    Some(Entry {
+        tone: Tone::Working,
+        ..Entry::new(state, Level::InProgress, pace, cluster)
+    })
 }
 
 pub(super) fn pace(state: &Assessment) -> Pace {
@@ -160,16 +229,17 @@ fn plain_entry(item: &Item, pace: Pace) -> Entry {
     Entry::new(text, state.level, pace, &item.cluster)
 }
 
-/// Returns the entry of a patch that all running machines have got. Its status says so before they
-/// have stayed healthy with it.
-fn applied_patch_entry(item: &Item, name: &str, pending: &Pending) -> Entry {
-    let mut entry = plain_entry(item, Pace::Idle);
-    if item.assessment.reason == MACHINE_OFF {
+/// Returns the entry of a patch. It has a line only for what the entry of its change does not say.
+fn patch_entry(item: &Item) -> Entry {
+    let state = &item.assessment;
+    let mut entry = plain_entry(item, pace(state));
+    if state.reason == MACHINE_OFF {
         entry.state = format!("{}: not applied on the machines that are off", item.subject);
         entry.tone = Tone::Later;
+    } else {
+        entry.is_silent = matches!(state.level, Level::Working | Level::InProgress)
+            || state.reason == CHANGE_FAILED;
     }
-    entry.is_premature = pending.unsettled_clusters.contains(&item.cluster);
-    entry.generation = pending.patch_generations.get(name).copied();
     entry
 }
 
@@ -192,11 +262,14 @@ fn running_operation_entry(item: &Item, name: &str, pending: &Pending) -> Entry 
     } else {
         plain_entry(item, pace(state))
     };
+    if state.word == NOT_STARTED {
+        entry.state = format!("{}: not started yet", item.subject);
+    }
     if !state.message.is_empty() {
         entry.state = format!("{} ({})", entry.state, state.message);
     }
-    if let Some(time) = pending.time_per_machine.get(name) {
-        entry.detail = format!(". A machine takes about {}", time_in_words(*time));
+    if let Some(left) = pending.time_left.get(name) {
+        entry.detail = format!(", {left}");
     }
     entry
 }
@@ -212,17 +285,15 @@ fn machine_entry(
     let state = inventory.machine(name, now);
     let standing = inventory.machine_standing(name, now);
     let says = |pace, progress: &str| {
-        let text = format!("{label}: {}, {progress}", standing.health);
+        // Nobody expects the health of a machine that is being installed.
+        let text = if standing.health == NOT_KNOWN || standing.health == progress {
+            format!("{label}: {progress}")
+        } else {
+            format!("{label}: {}, {progress}", standing.health)
+        };
         Entry::new(text, standing.level, pace, cluster)
     };
-    let stands = |pace| {
-        Entry::new(
-            format!("{label}: {standing}"),
-            standing.level,
-            pace,
-            cluster,
-        )
-    };
+    let stands = |pace| says(pace, &standing.progress);
     let is_being_checked = standing.level == Level::InProgress
         && inventory.spec_match(name) == SpecMatch::BeingChecked;
     // If the user has to start that upgrade, the status says so once, for the whole cluster.
@@ -248,18 +319,34 @@ fn machine_entry(
         },
         (Level::Working, _) if only_awaits_upgrade => Entry {
             tone: Tone::Later,
+            is_silent: pending.upgrading.contains(cluster),
             ..stands(Pace::Idle)
         },
         (Level::Working, _) if is_being_checked => stands(Pace::Active),
         (Level::Broken, Some(Change::Queued)) => says(Pace::Queued, "waits for its turn"),
         (Level::Broken, Some(Change::Due)) => says(Pace::Active, "gets a change next"),
-        (Level::Broken, Some(Change::Unsent)) => says(Pace::Unsent, "waits for a change"),
+        (Level::Broken, Some(Change::Unsent)) => {
+            says(Pace::Unsent, "has yet to get a change that may repair it")
+        }
         (Level::Broken, Some(Change::Healing { until })) => Entry {
             detail: format!(
                 ". Unless it recovers, the watch waits {}",
                 time_left(until, now)
             ),
             ..says(Pace::Active, "has a change that may repair it")
+        },
+        (Level::InProgress, _) if state.reason == UNREPORTED => says(
+            pace(&state),
+            "approved, and Ichor is about to connect to it",
+        ),
+        (Level::InProgress, _)
+            if state.reason == CHANGE_PENDING && pending.unconfigured.contains(name) =>
+        {
+            says(pace(&state), "new, and about to get its configuration")
+        }
+        (Level::InProgress, _) if state.reason == CHANGE_PENDING => Entry {
+            is_silent: true,
+            ..stands(pace(&state))
         },
         // A join takes minutes, and only its message says that a dead member is in its way.
         (_, _) if state.reason == JOINING => {
@@ -282,6 +369,7 @@ fn machine_entry(
     {
         entry.state = format!("{label}: {}", step.text);
         entry.detail.clear();
+        entry.is_silent = false;
         entry.tone = Tone::Working;
     }
     entry

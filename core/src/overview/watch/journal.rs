@@ -19,25 +19,21 @@ impl Journal {
         let known = self.known.get_or_insert_default();
         let mut news = Vec::new();
         for (subject, entry) in &progress.entries {
-            // The first reading notes a premature state, too. Otherwise, each old patch would be
-            // news at the end of a change.
-            if entry.is_premature && !is_first {
-                continue;
-            }
             let last = known.insert(subject.clone(), entry.clone());
             let is_news = if is_first {
                 entry.pace != Pace::Idle || entry.tone == Tone::Working
             } else {
-                last.is_none_or(|last| {
-                    last.state != entry.state || last.generation != entry.generation
-                })
+                last.is_none_or(|last| last.state != entry.state)
             };
-            if is_news {
-                news.push(entry);
+            if is_news && !entry.is_silent {
+                news.push((subject, entry));
             }
         }
-        // What has ended comes before what begins.
-        news.sort_by_key(|entry| (entry.tone == Tone::Working, &entry.state));
-        news
+        // What has ended comes before what begins. A job begins before its machines, and ends after them.
+        news.sort_by_key(|(subject, entry)| {
+            let begins = entry.tone == Tone::Working;
+            (begins, subject.is_machine() == begins, &entry.state)
+        });
+        news.into_iter().map(|(_, entry)| entry).collect()
     }
 }

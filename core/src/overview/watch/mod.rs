@@ -4,7 +4,9 @@
 //! reading into a [`Progress`], and lets a [`Watch`] compare it with the earlier readings. A
 //! [`Journal`] picks the lines to print.
 
+mod changes;
 mod entries;
+mod estimate;
 mod journal;
 mod leaving;
 mod pending;
@@ -15,13 +17,13 @@ mod tests;
 mod wording_tests;
 
 pub use entries::Tone;
+pub use estimate::rollout_time_left;
 pub use journal::Journal;
 pub use leaving::steps_after_leaving;
 pub use pending::Pending;
 pub use progress::Progress;
 
 use crate::common::time::{elapsed, in_words};
-use ichor_crds::TalosOperation;
 use k8s_openapi::jiff::Timestamp;
 use progress::{Controller, Fault, Work};
 use std::collections::{BTreeMap, BTreeSet};
@@ -70,6 +72,8 @@ pub struct Countdown {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Cause {
     Rest,
+    /// Like `Rest`, but the controller has yet to notice that a patch is gone.
+    Deletion,
     Held,
     Unsent,
     Failure,
@@ -78,11 +82,12 @@ enum Cause {
 }
 
 impl Countdown {
-    /// Says why the watch goes on, and for how long. `None` for a period that is too short for that.
+    /// Says why the watch goes on, and for how long. `None` for a period that is too short for that,
+    /// or that an entry explains.
     pub fn explain(&self, now: Timestamp) -> Option<String> {
         let (state, unless) = match self.cause {
-            Cause::Failure => return None,
-            Cause::Rest => ("Ichor is idle", "a recent edit starts more work"),
+            Cause::Failure | Cause::Deletion => return None,
+            Cause::Rest => ("Ichor reports no work", "a recent edit starts some"),
             Cause::Held => ("the remaining work may be held", "it goes on"),
             Cause::Unsent => ("Ichor has yet to send a change", "it is sent"),
             Cause::Fault => ("a new fault has appeared", "it goes away"),
@@ -96,7 +101,7 @@ impl Countdown {
 
     fn end(&self) -> End {
         match self.cause {
-            Cause::Rest | Cause::Held | Cause::Unsent => End::AtRest,
+            Cause::Rest | Cause::Deletion | Cause::Held | Cause::Unsent => End::AtRest,
             Cause::Failure => End::Failure,
             Cause::Fault => End::LastingFault,
             Cause::Controller => End::ControllerStopped,
@@ -120,6 +125,8 @@ pub struct Watch {
     return_time: Duration,
     /// The work of the last reading.
     work: Work,
+    /// Whether the last reading had a deletion that the controller has yet to notice.
+    has_deletion: bool,
     had_complete_reading: bool,
     git_tool: Option<&'static str>,
     /// The generations of the objects from Git in the first complete reading.
@@ -140,6 +147,7 @@ impl Watch {
                 Controller::MayRun | Controller::JustStopped => RETURN_TIME,
             },
             work: first.work,
+            has_deletion: first.has_deletion,
             had_complete_reading: first.is_complete,
             git_tool: None,
             git_generations: first.git_generations.clone(),
@@ -185,6 +193,7 @@ impl Watch {
         self.stopped_since = None;
         self.return_time = RETURN_TIME;
         self.work = progress.work;
+        self.has_deletion = progress.has_deletion;
         // An API server that has just started refuses valid requests. A fault that is missing from
         // such a reading has not ended, and it is not new if no earlier reading could have had it.
         if progress.is_complete && self.had_complete_reading {
@@ -233,6 +242,7 @@ impl Watch {
             Work::InProgress => None,
             Work::MayBeRefused => Some(countdown(Cause::Unsent, since, SEND_TIME)),
             Work::MayBeHeld => Some(countdown(Cause::Held, since, HELD_TIME)),
+            Work::None if self.has_deletion => Some(countdown(Cause::Deletion, since, REST_TIME)),
             Work::None => Some(countdown(Cause::Rest, since, REST_TIME)),
         }
     }
@@ -246,13 +256,6 @@ impl Watch {
             self.git_tool
         }
     }
-}
-
-/// Says how long a rollout needs for a machine. Returns `None` until a machine is done, and when
-/// none is left.
-pub fn pace_in_words(operation: &TalosOperation) -> Option<String> {
-    let time = pending::time_per_machine(operation)?;
-    Some(format!("a machine takes about {}", time_in_words(time)))
 }
 
 /// Returns a duration as text. Up to two minutes, it is exact to the second.

@@ -1,21 +1,24 @@
 //! Finds the work that the state of an object does not show. A machine on trial is shown as
 //! healthy, and a machine that is about to be repaired is shown as broken.
 
+use super::changes::Changes;
+use super::estimate::rollout_time_left;
 use crate::common::accessors::waiting_reason;
-use crate::common::time::elapsed;
 use crate::git::tools::Tool;
+use crate::history;
 use crate::last_change::{ChangeState, LastChange, reboot_record};
 use crate::machines::STATIC_PODS_SETTLES;
 use crate::machines::change::claims::ClaimLimits;
 use crate::operations::queue::is_scheduled;
-use crate::operations::{Kind, is_over, step_label};
+use crate::operations::{Request, is_over, step_label};
 use crate::overview::activities::RESTART_PERIOD;
-use crate::overview::inventory::PATCH;
 use crate::overview::operation::{State, failure, impasse};
-use crate::talos::membership::{health, ready};
+use crate::talos::membership::{health, is_in_maintenance, ready};
 use crate::{HasConditions as _, MachineExt as _, OperationExt as _};
 use ichor_crds::conditions::{STALLED, WAITING, machine as reason, operation, reclaim};
-use ichor_crds::{MachineOperationPhase, TalosCluster, TalosMachine, TalosOperation};
+use ichor_crds::{
+    MachineOperationPhase, TalosCluster, TalosConfigPatch, TalosMachine, TalosOperation,
+};
 use k8s_openapi::jiff::Timestamp;
 use kube::{Resource, ResourceExt as _};
 use std::collections::{BTreeMap, BTreeSet};
@@ -39,22 +42,24 @@ pub(super) const QUEUE_REASONS: [&str; 7] = [
 /// The facts that a watch needs besides an [`Inventory`](crate::overview::Inventory).
 #[derive(Clone, Debug, Default)]
 pub struct Pending {
-    /// The objects whose spec the controller has yet to act on, as `kind/name`, by cluster.
-    pub(super) edited: BTreeMap<String, Vec<String>>,
+    /// The objects whose spec the controller has yet to act on, as kind and name, by cluster.
+    pub(super) edited: BTreeMap<String, Vec<(String, String)>>,
+    /// The changes of each cluster, by its name.
+    pub(super) clusters: BTreeMap<String, Changes>,
     /// The unfinished change of each machine, by the name of the machine.
     pub(super) changes: BTreeMap<String, Change>,
-    /// The generation that the status of each patch is about, by the name of the patch.
-    pub(super) patch_generations: BTreeMap<String, i64>,
+    /// The names of the machines in maintenance mode.
+    pub(super) unconfigured: BTreeSet<String>,
     /// The names of the operations that wait for a machine or for another operation.
     pub(super) queued_operations: BTreeSet<String>,
     /// The clusters in which an operation waits for an unreachable machine.
     pub(super) awaiting_unreachable: BTreeSet<String>,
-    /// The clusters in which a machine has yet to get a change, or to stay healthy with it.
-    pub(super) unsettled_clusters: BTreeSet<String>,
+    /// The clusters in which an upgrade of Talos or Kubernetes runs.
+    pub(super) upgrading: BTreeSet<String>,
     /// What an operation is doing to a machine, by the name of the machine.
     pub(super) steps: BTreeMap<String, RunningStep>,
-    /// The mean time that a rollout has needed for a machine, by the name of the operation.
-    pub(super) time_per_machine: BTreeMap<String, Duration>,
+    /// How long each rollout goes on, in words, by the name of the operation.
+    pub(super) time_left: BTreeMap<String, String>,
     /// The failed operations that a person has paused, by name. Their state is only "paused".
     pub(super) paused_failures: BTreeMap<String, PausedFailure>,
     /// The objects that Flux or Argo CD applies.
@@ -108,26 +113,20 @@ impl Pending {
         cluster: &str,
         observed: Option<i64>,
     ) {
-        let name = || format!("{}/{}", K::kind(&()).to_lowercase(), object.name_any());
         let generation = object.meta().generation;
         if let Some(tool) = Tool::of(object.meta()) {
             self.from_git.push(GitObject {
                 cluster: cluster.to_owned(),
-                name: name(),
+                name: format!("{}/{}", K::kind(&()), object.name_any()),
                 generation,
                 tool: tool.name,
             });
-        }
-        if let Some(observed) = observed
-            && K::kind(&()) == PATCH
-        {
-            self.patch_generations.insert(object.name_any(), observed);
         }
         if observed < generation {
             self.edited
                 .entry(cluster.to_owned())
                 .or_default()
-                .push(name());
+                .push((K::kind(&()).into_owned(), object.name_any()));
         }
     }
 
@@ -138,9 +137,21 @@ impl Pending {
             Some(_) | None => None,
         };
         self.add_spec(cluster, &cluster.name_any(), observed);
+        self.clusters
+            .insert(cluster.name_any(), Changes::of(cluster));
     }
 
-    /// Adds a machine. Only an approved machine has work.
+    /// Adds a patch, after its cluster.
+    pub fn add_patch(&mut self, patch: &TalosConfigPatch) {
+        let cluster = &patch.spec.cluster_ref.name;
+        let status = patch.status.as_ref();
+        self.add_spec(patch, cluster, status.and_then(|it| it.observed_generation));
+        if let Some(changes) = self.clusters.get_mut(cluster) {
+            changes.add_patch(patch);
+        }
+    }
+
+    /// Adds a machine, after its cluster. Only an approved machine has work.
     pub fn add_machine(&mut self, machine: &TalosMachine, now: Timestamp) {
         if let Some(cluster) = &machine.spec.cluster_ref
             && machine.is_approved()
@@ -151,10 +162,12 @@ impl Pending {
             self.add_spec(machine, &cluster.name, observed);
             let last = LastChange::of(machine);
             let change = unfinished_change(machine, &last, now);
-            let runs_unproven_change =
-                !matches!(last.state(), ChangeState::Settled | ChangeState::Staged);
-            if change.is_some() || last.trial.is_some() || runs_unproven_change {
-                self.unsettled_clusters.insert(cluster.name.clone());
+            if is_in_maintenance(machine) {
+                self.unconfigured.insert(machine.name_any());
+            } else if let Some(changes) = self.clusters.get_mut(&cluster.name) {
+                let is_unproven = last.trial.is_some()
+                    || !matches!(last.state(), ChangeState::Settled | ChangeState::Staged);
+                changes.add_machine(machine, is_unproven);
             }
             if let Some(change) = change {
                 self.changes.insert(machine.name_any(), change);
@@ -163,7 +176,7 @@ impl Pending {
     }
 
     /// Adds an operation. An edit of an ended operation starts nothing.
-    pub fn add_operation(&mut self, operation: &TalosOperation) {
+    pub fn add_operation(&mut self, operation: &TalosOperation, now: Timestamp) {
         if is_over(operation) {
             return;
         }
@@ -186,6 +199,14 @@ impl Pending {
         }
         if state == State::Working && impasse(operation).is_none() && !is_scheduled(operation) {
             self.add_steps(operation);
+            if let Some(left) = rollout_time_left(operation, now) {
+                self.time_left.insert(operation.name_any(), left);
+            }
+            if let Request::TalosUpgrade(_) | Request::KubernetesUpgrade(_) =
+                Request::of(&operation.spec)
+            {
+                self.upgrading.insert(cluster.clone());
+            }
         }
         if waiting_reason(operation) == Some(reclaim::UNREACHABLE) {
             self.awaiting_unreachable.insert(cluster.clone());
@@ -195,7 +216,7 @@ impl Pending {
         }
     }
 
-    /// Adds what a running operation does to its machines, and how long a machine takes.
+    /// Adds what a running operation does to its machines.
     fn add_steps(&mut self, operation: &TalosOperation) {
         for entry in operation.entries() {
             if entry.phase == MachineOperationPhase::InProgress
@@ -213,31 +234,7 @@ impl Pending {
                 self.steps.insert(entry.name.clone(), step);
             }
         }
-        if let Some(time) = time_per_machine(operation) {
-            self.time_per_machine.insert(operation.name_any(), time);
-        }
     }
-}
-
-/// Returns the mean time that a rollout has needed for its finished machines, if others are left.
-pub(super) fn time_per_machine(operation: &TalosOperation) -> Option<Duration> {
-    let entries = operation.entries();
-    let times: Vec<Duration> = entries
-        .iter()
-        .filter_map(|entry| {
-            let started = entry.started_at.as_ref()?;
-            let completed = entry.completed_at.as_ref()?;
-            Some(elapsed(started.0, completed.0))
-        })
-        .collect();
-    if !Kind::of(&operation.spec).is_rollout() || times.len() == entries.len() {
-        return None;
-    }
-    let mean = times
-        .iter()
-        .sum::<Duration>()
-        .checked_div(u32::try_from(times.len()).ok()?)?;
-    (mean.as_secs() > 0).then_some(mean)
 }
 
 fn unfinished_change(machine: &TalosMachine, last: &LastChange, now: Timestamp) -> Option<Change> {
@@ -254,7 +251,8 @@ fn unfinished_change(machine: &TalosMachine, last: &LastChange, now: Timestamp) 
         }
         // The settle time starts again when the machine recovers.
         let healthy_since = health(machine).map(|healthy| healthy.since.0);
-        let since = changed_at(machine, last).max(healthy_since);
+        let received = history::last_change(machine).and_then(|it| it.received_at.as_ref());
+        let since = received.map(|time| time.0).max(healthy_since);
         let until = after(since.unwrap_or(now), SETTLE_TIME, now);
         return Some(Change::OnTrial { until });
     }
@@ -289,13 +287,6 @@ fn unfinished_change(machine: &TalosMachine, last: &LastChange, now: Timestamp) 
     };
     let until = after(applied, limit, now);
     Some(Change::Restarting { until })
-}
-
-/// Returns when a machine has got its last change.
-fn changed_at(machine: &TalosMachine, last: &LastChange) -> Option<Timestamp> {
-    let trial = last.trial.as_deref();
-    let started = trial.and_then(|trial| trial.started_at.as_ref());
-    machine.applied_at().max(started.map(|time| time.0))
 }
 
 /// Returns the end of a period. If the user's clock is behind, the period seems to start in the

@@ -28,6 +28,8 @@ pub struct Progress {
     pub(super) git_generations: BTreeMap<String, Option<i64>>,
     /// Whether an edit is about to take effect.
     pub(super) has_edit: bool,
+    /// Whether a patch is gone, and a machine has yet to report that.
+    pub(super) has_deletion: bool,
 }
 
 /// The work of all watched objects together.
@@ -118,6 +120,9 @@ impl Progress {
                 .map(|object| (object.name.clone(), object.generation))
                 .collect(),
             has_edit: awaits_change || pending.edited.keys().any(|name| is_watched(name)),
+            has_deletion: pending.clusters.iter().any(|(name, changes)| {
+                is_watched(name) && !changes.deleted_patches(inventory).is_empty()
+            }),
             work: work(&entries, &obstructed),
             entries,
             faults,

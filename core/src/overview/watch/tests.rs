@@ -100,7 +100,10 @@ fn work_that_awaits_a_powered_off_machine_is_not_in_progress() {
             "status": {"phase": "Paused", "conditions": [condition("Waiting", "True", reason, "")]},
         });
         let mut pending = Pending::default();
-        pending.add_operation(&serde_json::from_value(reboot).expect("an operation"));
+        pending.add_operation(
+            &serde_json::from_value(reboot).expect("an operation"),
+            now(),
+        );
         let progress = Progress::of(&all, &pending, None, now());
         assert_eq!(progress.work, want, "{reason}");
     }

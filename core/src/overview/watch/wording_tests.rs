@@ -5,8 +5,8 @@ use super::*;
 use crate::overview::inventory::{OPERATION, PATCH};
 use crate::overview::tests::{cluster, condition, inventory, machine, now, other};
 use crate::overview::{Activities, Assessment, Digest, Item, Level, SCHEDULED};
-use ichor_crds::conditions::{MACHINE_OFF, READY};
-use ichor_crds::{TalosConfigPatch, TalosOperation};
+use ichor_crds::TalosOperation;
+use ichor_crds::conditions::MACHINE_OFF;
 use serde_json::{Value, json};
 
 /// The objects of one reading. The operation's item has to be among the `items`.
@@ -16,7 +16,7 @@ struct Objects {
     machines: Vec<Value>,
     operation: Option<Value>,
     items: Vec<Item>,
-    patch_generation: Option<i64>,
+    patches: Vec<Value>,
 }
 
 impl Objects {
@@ -36,13 +36,13 @@ impl Objects {
         for machine in self.machines {
             pending.add_machine(&serde_json::from_value(machine).expect("a machine"), now());
         }
-        let patch = json!({"metadata": {"name": "x"}, "spec": {"clusterRef": {"name": "prod"}}});
-        let patch: TalosConfigPatch = serde_json::from_value(patch).expect("a patch");
-        pending.add_spec(&patch, "prod", self.patch_generation);
+        for patch in self.patches {
+            pending.add_patch(&serde_json::from_value(patch).expect("a patch"));
+        }
         let mut activities = Activities::default();
         if let Some(operation) = self.operation {
             let operation = serde_json::from_value(operation).expect("an operation");
-            pending.add_operation(&operation);
+            pending.add_operation(&operation, now());
             activities = Activities::of(&operation, now());
         }
         for item in self.items {
@@ -78,7 +78,49 @@ fn healthy() -> Value {
 fn changed(machine: Value) -> Value {
     let machine = with_status(machine, "trial", json!({"change": "c", "wasReady": true}));
     let machine = with_status(machine, "unprovenChange", json!({"change": "c"}));
-    with_status(machine, "appliedAt", json!("2026-12-01T11:59:45Z"))
+    let machine = with_status(machine, "appliedAt", json!("2026-12-01T11:59:45Z"));
+    noted(machine, Some("2026-12-01T11:59:45Z"))
+}
+
+const SEEN_AT: &str = "2026-12-01T11:50:00Z";
+
+fn content() -> Value {
+    json!({"edits": [{"id": 7, "kind": "Patch", "name": "x", "action": "Added"}]})
+}
+
+/// A machine that has noted the patch `x`, and has got it at this time.
+fn noted(machine: Value, received_at: Option<&str>) -> Value {
+    let receipts = Vec::from_iter(received_at.map(|at| json!({"at": at, "edits": [7]})));
+    let change = json!({"seenAt": SEEN_AT, "content": content(), "receivedAt": received_at});
+    with_status(
+        machine,
+        "history",
+        json!({"lastChange": change, "receipts": receipts}),
+    )
+}
+
+/// A reading whose cluster has the patch `x` as a change, which `done` of `total` machines have got.
+fn with_change(machines: Vec<Value>, outcome: &str, done: i32, total: i32) -> Objects {
+    let change = json!({
+        "number": 1, "seenAt": SEEN_AT, "content": content(), "outcome": outcome,
+        "changedMachines": done, "machines": total, "failure": "on a, the kubelet is dead",
+    });
+    Objects {
+        cluster: Some(with_status(
+            cluster(),
+            "history",
+            json!({"changes": [change]}),
+        )),
+        machines,
+        ..Objects::default()
+    }
+}
+
+/// Returns the lines that are not about one machine.
+fn job_lines(readings: impl IntoIterator<Item = Objects>) -> Vec<String> {
+    let mut found = lines(readings);
+    found.retain(|line| line.contains("Patch") || line.contains("Ichor is about"));
+    found
 }
 
 fn with_health(machine: Value, status: &str, since: &str) -> Value {
@@ -104,59 +146,145 @@ fn upgrade(status: &Value) -> Value {
 
 #[test]
 fn a_patch_is_done_when_its_machines_have_stayed_healthy() {
-    let patch = [applied(READY)];
-    let down = || {
-        with_health(
-            changed(machine("a", "Unhealthy")),
-            "False",
-            "2026-12-01T11:59:50Z",
-        )
-    };
-    let readings = [
-        Objects::of(healthy(), &[]),
-        Objects::of(changed(healthy()), &patch),
-        Objects::of(down(), &patch),
-        Objects::of(
-            with_health(changed(healthy()), "True", "2026-12-01T11:59:55Z"),
-            &patch,
-        ),
-        Objects::of(healthy(), &patch),
-    ];
+    let down = with_health(
+        changed(machine("a", "Unhealthy")),
+        "False",
+        "2026-12-01T11:59:50Z",
+    );
+    let recovered = with_health(changed(healthy()), "True", "2026-12-01T11:59:55Z");
+    let proven = noted(healthy(), Some("2026-12-01T11:59:45Z"));
+    let applied = [changed(healthy()), down, recovered, proven]
+        .map(|machine| with_change(vec![machine], "Applied", 1, 1));
     let want = [
+        "Working Patch x: on 1 of 1 machine so far",
         "Working a: healthy, has the change, and must stay healthy for about 45 seconds, to show that it is safe",
         "Working a: not healthy, has the change, and may only be restarting. Unless it recovers, Ichor waits for about 4 minutes",
         "Working a: healthy, has the change, and must stay healthy for about 55 seconds, to show that it is safe",
-        "Done Patch x: applied",
         "Fault a: healthy, versions not known",
+        "Done Patch x: applied on 1 of 1 machine",
     ];
-    assert_eq!(lines(readings), want);
+    assert_eq!(lines(applied), want);
+}
 
-    for machine in [down(), failed("Unhealthy"), machine("a", "ChangePending")] {
-        let found = lines([Objects::of(healthy(), &[]), Objects::of(machine, &patch)]);
-        assert!(
-            found.iter().all(|line| !line.contains("Patch")),
-            "{found:?}"
-        );
+#[test]
+fn a_change_has_a_fixed_total_and_an_estimate_once_a_machine_is_done() {
+    let due = |name| machine(name, "ChangePending");
+    let open = |name| noted(due(name), None);
+    let got = |name, at| noted(machine(name, "Converged"), Some(at));
+    let first = || got("a", "2026-12-01T11:58:40Z");
+    let second = got("b", "2026-12-01T11:59:50Z");
+    let readings = [
+        // Only one machine has noted the change, and then the cluster has yet to count the others.
+        with_change(
+            vec![open("a"), due("b"), due("c"), due("d")],
+            "Pending",
+            0,
+            1,
+        ),
+        with_change(
+            vec![open("a"), open("b"), open("c"), open("d")],
+            "Pending",
+            0,
+            2,
+        ),
+        with_change(
+            vec![first(), open("b"), open("c"), open("d")],
+            "Pending",
+            0,
+            4,
+        ),
+        with_change(vec![first(), second, open("c"), open("d")], "Pending", 2, 4),
+    ];
+    let want = [
+        "Working Patch x: on 0 of 4 machines so far",
+        "Working Patch x: on 1 of 4 machines so far",
+        "Working Patch x: on 2 of 4 machines so far, about 4 minutes left",
+    ];
+    assert_eq!(job_lines(readings), want);
+}
+
+#[test]
+fn only_a_change_that_ends_during_the_watch_reports_its_outcome() {
+    for (outcome, want) in [
+        ("Applied", "Done Patch x: applied on 1 of 2 machines"),
+        (
+            "Failed",
+            "Fault Patch x: failed (on a, the kubelet is dead)",
+        ),
+        (
+            "Withdrawn",
+            "Later Patch x: withdrawn before any machine got it",
+        ),
+        ("Incomplete", "Later Patch x: has ended on 1 of 2 machines"),
+    ] {
+        let read = |outcome| with_change(vec![healthy()], outcome, 1, 2);
+        assert_eq!(job_lines(["Pending", outcome].map(read))[1..], [want]);
+        assert_eq!(job_lines([outcome, outcome].map(read)), [""; 0]);
     }
 }
 
 #[test]
-fn an_old_patch_is_no_news_after_a_change() {
-    let patch = [applied(READY)];
-    let found = lines([changed(healthy()), healthy()].map(|machine| Objects::of(machine, &patch)));
-    assert!(
-        found.iter().all(|line| !line.contains("Patch")),
-        "{found:?}"
+fn the_first_line_names_the_edit() {
+    let patch = |generation: i64, observed: i64| {
+        json!({
+            "metadata": {"name": "x", "generation": generation}, "spec": {"clusterRef": {"name": "prod"}},
+            "status": {"observedGeneration": observed},
+        })
+    };
+    let rendered = |reason| {
+        let first = serde_json::from_value(patch(1, 1)).expect("a patch");
+        let sources = [crate::config::sources::of_patch(&first)];
+        with_status(machine("a", reason), "history", json!({"sources": sources}))
+    };
+    let mut renamed = healthy();
+    renamed["metadata"]["generation"] = json!(2);
+    renamed["spec"]["hostname"] = json!("cp-1");
+    #[rustfmt::skip]
+    let cases = [
+        (rendered("Converged"), vec![patch(1, 1)], None),
+        (rendered("Converged"), vec![patch(2, 1)], Some("Ichor is about to act on patch x")),
+        (rendered("ChangePending"), vec![patch(2, 2)], Some("Ichor is about to act on patch x")),
+        (machine("a", "ChangePending"), vec![patch(1, 1)], Some("Ichor is about to act on patch x")),
+        (rendered("Unhealthy"), vec![], Some("Ichor is about to act on the deletion of patch x")),
+        (rendered("CurrentConfigUnavailable"), vec![], None),
+        (rendered("ChangePending"), vec![patch(1, 1)], Some("Ichor has seen an edit, and waits briefly for further ones")),
+        (renamed, vec![], Some("Ichor is about to act on machine cp-1")),
+    ];
+    for (machine, patches, want) in cases {
+        let objects = Objects {
+            patches,
+            ..Objects::of(machine, &[])
+        };
+        let want = Vec::from_iter(want.map(|text| format!("Working {text}")));
+        assert_eq!(lines([objects]), want);
+    }
+
+    // The watch does not deny the work that it has just announced.
+    let deleted = Objects::of(rendered("Unhealthy"), &[]).progress();
+    let mut watch = Watch::new(&deleted);
+    watch.observe(&deleted, now());
+    let countdown = watch.countdown().expect("a countdown");
+    assert_eq!(
+        (countdown.limit, countdown.explain(now())),
+        (REST_TIME, None)
     );
 }
 
 #[test]
-fn an_edited_patch_is_done_again() {
-    let readings = [1, 1, 2, 2].map(|generation| Objects {
-        patch_generation: Some(generation),
-        ..Objects::of(healthy(), &[applied(READY)])
-    });
-    assert_eq!(lines(readings), ["Done Patch x: applied"]);
+fn a_new_machine_waits_for_no_change_of_others() {
+    for (reason, want) in [
+        (
+            "AwaitingApproval",
+            "a: approved, and Ichor is about to connect to it",
+        ),
+        (
+            "ChangePending",
+            "a: new, and about to get its configuration",
+        ),
+    ] {
+        let new = with_status(machine("a", reason), "stage", json!("maintenance"));
+        assert_eq!(lines([Objects::of(new, &[])]), [format!("Working {want}")]);
+    }
 }
 
 #[test]
@@ -180,11 +308,7 @@ fn a_patch_for_a_powered_off_machine_is_not_applied() {
 
 #[test]
 fn a_trial_that_outlasts_the_default_promises_no_time() {
-    let slow = with_status(
-        changed(healthy()),
-        "appliedAt",
-        json!("2026-12-01T11:50:00Z"),
-    );
+    let slow = noted(changed(healthy()), Some("2026-12-01T11:50:00Z"));
     let found = lines([Objects::of(slow, &[])]);
     assert!(
         found[0].contains("must stay healthy a little longer"),
@@ -193,11 +317,13 @@ fn a_trial_that_outlasts_the_default_promises_no_time() {
 }
 
 #[test]
-fn an_upgrade_shows_its_steps_and_its_pace() {
+fn an_upgrade_shows_its_steps_and_the_time_that_is_left() {
     let at = |step: &str, reason: &str, recorded: Option<&str>| {
         let entries = json!([
             {"name": "b", "phase": "Completed", "startedAt": "2026-12-01T11:50:00Z", "completedAt": "2026-12-01T11:53:00Z"},
-            {"name": "a", "phase": "InProgress", "step": step, "recordedAt": recorded},
+            {"name": "a", "phase": "InProgress", "step": step, "recordedAt": recorded, "batch": 2, "startedAt": "2026-12-01T11:59:00Z"},
+            {"name": "c", "phase": "Pending", "batch": 3},
+            {"name": "d", "phase": "Pending", "batch": 3},
         ]);
         Objects {
             operation: Some(upgrade(
@@ -216,7 +342,7 @@ fn an_upgrade_shows_its_steps_and_its_pace() {
         at("draining", "CurrentConfigUnavailable", None),
     ];
     let want = [
-        "Working TalosOperation: in progress. A machine takes about 3 minutes",
+        "Working TalosOperation: in progress, about 5 minutes left",
         "Working a: draining",
         "Working a: rebooting",
         "Fault a: unreachable, needs repair",
@@ -253,9 +379,9 @@ fn a_join_that_a_dead_member_blocks_names_it_and_ends_the_watch() {
         blocked.clone(),
     ];
     let want = [
-        "Working a: not known, joining (no etcd yet)",
-        "Working a: not known, joining (cp-3 may be in the way)",
-        "NeedsUser a: not known, joining (cp-3 is dead)",
+        "Working a: joining (no etcd yet)",
+        "Working a: joining (cp-3 may be in the way)",
+        "NeedsUser a: joining (cp-3 is dead)",
     ];
     assert_eq!(
         lines(readings.map(|machine| Objects::of(machine, &[]))),
@@ -319,7 +445,7 @@ fn each_wait_at_the_end_says_why_and_how_long() {
     let cases = [
         ("busy", None),
         ("failed", None),
-        ("rest", Some("Ichor is idle. The watch ends in 20 seconds, unless a recent edit starts more work")),
+        ("rest", Some("Ichor reports no work. The watch ends in 20 seconds, unless a recent edit starts some")),
         ("sick", Some("a new fault has appeared. The watch ends in 90 seconds, unless it goes away")),
         ("stopped", Some("Ichor's controller does not run. The watch ends in 7 minutes, unless it returns")),
     ];

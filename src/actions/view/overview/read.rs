@@ -176,7 +176,9 @@ async fn read_namespace(
     let mut reader = Reader::new(client, namespace).await;
     let all = &ListParams::default();
     reader
-        .add_and_visit(all, |operation| pending.add_operation(operation))
+        .add_and_visit(all, |operation| {
+            pending.add_operation(operation, clock::now())
+        })
         .await?;
     let mut clusters = Vec::new();
     reader
@@ -201,11 +203,7 @@ async fn read_namespace(
         .await?;
     reader.add::<MachineReclaim>(all).await?;
     reader
-        .add_and_visit(all, |patch: &TalosConfigPatch| {
-            let status = patch.status.as_ref();
-            let observed = status.and_then(|status| status.observed_generation);
-            pending.add_spec(patch, &patch.spec.cluster_ref.name, observed);
-        })
+        .add_and_visit(all, |patch: &TalosConfigPatch| pending.add_patch(patch))
         .await?;
     reader.add::<TalosAccessRequest>(all).await?;
     reader.add_orphans(&clusters, &machine_addresses).await?;

@@ -168,10 +168,16 @@ impl Update {
             && installed.is_ready_with(*component, version) != Some(true);
         let has_become_unhealthy =
             task.entry.was_healthy == Some(true) && machine.problem.is_some();
-        let why = if is_unready {
-            format!("{name} is not ready with {version}")
+        let (awaited, why) = if is_unready {
+            (
+                format!("waiting for {name} to become ready with {version}"),
+                format!("{name} is not ready with {version}"),
+            )
         } else if has_become_unhealthy {
-            format!("the machine is not healthy with {name} {version}")
+            (
+                format!("waiting for the machine to settle after the restart of {name}"),
+                format!("the machine is not healthy with {name} {version}"),
+            )
         } else if self.may_restart_api_server(task, installed) {
             let text = "Ichor watches the API server, which the new kubelet may restart";
             return Ok(task.watching(text));
@@ -179,7 +185,7 @@ impl Update {
             return Ok(task.finished(None));
         };
         if task.waited < task.limits.overdue {
-            return Ok(task.watching(&why));
+            return Ok(task.watching(&awaited));
         }
         let logs = if *component == Component::Kubelet {
             "talosctl logs kubelet"

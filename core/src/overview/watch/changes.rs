@@ -1,0 +1,229 @@
+//! Words the edits of a cluster, and how far each change has come. Both are read from the histories
+//! in the statuses, which decide nothing here either: the machines say when a watch ends.
+
+use super::entries::Tone;
+use super::estimate::Spread;
+use crate::HasConditions as _;
+use crate::MachineExt as _;
+use crate::common::text::listed;
+use crate::config::sources;
+use crate::history::{self, Arrival};
+use crate::overview::Inventory;
+use crate::overview::inventory::PATCH;
+use crate::talos::membership::ready;
+use ichor_crds::conditions::{READY, machine as reason};
+use ichor_crds::{
+    ChangeOutcome, ClusterChange, Edit, EditAction, Source, SourceKind, TalosCluster,
+    TalosConfigPatch, TalosMachine,
+};
+use k8s_openapi::jiff::Timestamp;
+use kube::ResourceExt as _;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The reasons of `Ready` with which a machine is compared with its objects soon after each edit.
+const COMPARED_REASONS: [&str; 4] = [
+    reason::CHANGE_PENDING,
+    reason::CONVERGED,
+    reason::NOT_RUNNING,
+    reason::UNHEALTHY,
+];
+
+/// The changes of one cluster.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Changes {
+    stored: Vec<ClusterChange>,
+    /// What the machines say about each change, by its number. The cluster reports that later.
+    spreads: BTreeMap<i64, Spread>,
+    /// The numbers of the changes with which a machine has yet to stay healthy.
+    unproven: BTreeSet<i64>,
+    /// The names of the machines that wait for the end of a commit, and have yet to note its change.
+    pub(super) awaiting_commit: Vec<String>,
+    /// The revisions from which the machines were last rendered, by the name of the patch.
+    rendered: BTreeMap<String, BTreeSet<i64>>,
+    /// The patches that exist, by name.
+    patches: BTreeMap<String, Patch>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Patch {
+    revision: i64,
+    is_ready: bool,
+}
+
+/// The state of one change in words.
+pub(super) struct Report {
+    pub(super) number: i64,
+    pub(super) tone: Tone,
+    pub(super) state: String,
+    pub(super) detail: String,
+}
+
+impl Changes {
+    pub(super) fn of(cluster: &TalosCluster) -> Self {
+        Self {
+            stored: history::of_cluster(cluster).map_or_default(|it| it.changes.clone()),
+            ..Self::default()
+        }
+    }
+
+    /// Adds an approved machine. If `is_unproven`, it has yet to stay healthy with its last change.
+    pub(super) fn add_machine(&mut self, machine: &TalosMachine, is_unproven: bool) {
+        let last = history::last_change(machine);
+        let has_open_change = last.is_some_and(|change| change.received_at.is_none());
+        let why = ready(machine).map_or("", |ready| ready.reason.as_str());
+        if why == reason::CHANGE_PENDING && !has_open_change {
+            self.awaiting_commit.push(machine.name_any());
+        }
+        if COMPARED_REASONS.contains(&why) {
+            self.add_sources(machine);
+        }
+
+        let is_pending = |change: &ClusterChange| change.outcome == ChangeOutcome::Pending;
+        if !is_unproven && !self.stored.iter().any(is_pending) {
+            return;
+        }
+        let last_received = last.and_then(|change| Some(change.received_at.as_ref()?.0));
+        for (number, arrival) in history::arrivals(&self.stored, machine) {
+            let spread = self.spreads.entry(number).or_default();
+            match arrival {
+                Arrival::Pending if machine.is_control_plane() => {
+                    spread.waiting_control_planes += 1;
+                }
+                Arrival::Pending => spread.waiting_workers += 1,
+                Arrival::Received(at) | Arrival::Failed(at) => {
+                    spread.received.push(at);
+                    if is_unproven && Some(at) == last_received {
+                        self.unproven.insert(number);
+                    }
+                }
+            }
+        }
+    }
+
+    fn add_sources(&mut self, machine: &TalosMachine) {
+        let history = machine.status.as_ref().and_then(|it| it.history.as_ref());
+        let sources: &[Source] = history.map_or_default(|history| &history.sources);
+        for source in sources.iter().filter(|it| it.kind == SourceKind::Patch) {
+            let revisions = self.rendered.entry(source.name.clone()).or_default();
+            revisions.insert(source.revision);
+        }
+    }
+
+    pub(super) fn add_patch(&mut self, patch: &TalosConfigPatch) {
+        let state = Patch {
+            revision: sources::of_patch(patch).revision,
+            is_ready: patch.condition(READY).is_some_and(|it| it.status == "True"),
+        };
+        self.patches.insert(patch.name_any(), state);
+    }
+
+    /// Returns the names of the new and edited patches of the commit that machines wait for.
+    pub(super) fn committed_patches(&self) -> Vec<&String> {
+        if self.awaiting_commit.is_empty() {
+            return Vec::new();
+        }
+        self.patches
+            .iter()
+            .filter(|(name, patch)| match self.rendered.get(*name) {
+                Some(revisions) => revisions.iter().any(|it| *it != patch.revision),
+                // A patch that is ready without a machine selects none.
+                None => !patch.is_ready,
+            })
+            .map(|(name, _)| name)
+            .collect()
+    }
+
+    /// Returns the names of the deleted patches from which a machine was last rendered.
+    pub(super) fn deleted_patches(&self, inventory: &Inventory) -> Vec<&String> {
+        if inventory.forbidden.contains(PATCH) {
+            return Vec::new();
+        }
+        let names = self.rendered.keys();
+        names
+            .filter(|name| !self.patches.contains_key(*name))
+            .collect()
+    }
+
+    /// Describes each change in the history.
+    pub(super) fn reports(&self, inventory: &Inventory, now: Timestamp) -> Vec<Report> {
+        let changes = self.stored.iter();
+        changes
+            .map(|change| self.report(change, inventory, now))
+            .collect()
+    }
+
+    fn report(&self, change: &ClusterChange, inventory: &Inventory, now: Timestamp) -> Report {
+        let spread = self
+            .spreads
+            .get(&change.number)
+            .cloned()
+            .unwrap_or_default();
+        let count = |stored: i32| usize::try_from(stored).unwrap_or_default();
+        let done = count(change.changed_machines).max(spread.received.len());
+        let mut known = done + spread.waiting_control_planes + spread.waiting_workers;
+        // The machines note a change one after the other. Once one has it, others await a later commit.
+        if change.outcome == ChangeOutcome::Pending && done == 0 {
+            known += self.awaiting_commit.len();
+        }
+        let total = count(change.machines).max(known);
+        let machines = if total == 1 { "machine" } else { "machines" };
+        let progress = format!("on {done} of {total} {machines}");
+
+        let mut detail = String::new();
+        let is_spreading = change.outcome == ChangeOutcome::Pending
+            || (change.outcome == ChangeOutcome::Applied && self.unproven.contains(&change.number));
+        let (tone, state) = match change.outcome {
+            ChangeOutcome::Applied if !is_spreading => (Tone::Done, format!("applied {progress}")),
+            ChangeOutcome::Applied | ChangeOutcome::Pending => {
+                // The operation that reboots the machines has its own estimate.
+                if change.reboot_ids.is_empty()
+                    && let Some(left) = spread.time_left(now)
+                {
+                    detail = format!(", {left}");
+                }
+                (Tone::Working, format!("{progress} so far"))
+            }
+            ChangeOutcome::Failed => {
+                detail = change
+                    .failure
+                    .as_ref()
+                    .map_or_default(|why| format!(" ({why})"));
+                (Tone::Fault, "failed".to_owned())
+            }
+            ChangeOutcome::Withdrawn => (
+                Tone::Later,
+                "withdrawn before any machine got it".to_owned(),
+            ),
+            ChangeOutcome::Incomplete => (Tone::Later, format!("has ended {progress}")),
+        };
+        Report {
+            number: change.number,
+            tone,
+            state: format!("{}: {state}", title(change, inventory)),
+            detail,
+        }
+    }
+}
+
+/// Names a change by its edits, such as `Patch sysctls` or `Removal of patch ntp`.
+fn title(change: &ClusterChange, inventory: &Inventory) -> String {
+    let describe = |edit: &Edit| {
+        let name = &edit.name;
+        match (edit.kind, edit.action == EditAction::Removed) {
+            (SourceKind::Patch, false) => format!("patch {name}"),
+            (SourceKind::Patch, true) => format!("removal of patch {name}"),
+            (SourceKind::Storage, false) => format!("storage {name}"),
+            (SourceKind::Storage, true) => format!("removal of storage {name}"),
+            (SourceKind::Cluster, _) => format!("edit of cluster {name}"),
+            (SourceKind::Machine, _) => format!("edit of machine {}", inventory.label(name)),
+            (SourceKind::Labels, _) => format!("labels of machine {}", inventory.label(name)),
+            (SourceKind::Other, _) => "change of the configuration".to_owned(),
+        }
+    };
+    let edits: Vec<String> = change.content.edits.iter().map(describe).collect();
+    let mut title = listed(&edits);
+    if let Some(first) = title.get_mut(..1) {
+        first.make_ascii_uppercase();
+    }
+    title
+}
