@@ -14,6 +14,7 @@ pub mod config;
 mod earlier;
 pub mod forecast;
 pub mod git;
+pub mod history;
 pub mod last_change;
 pub mod machine_reconciler;
 pub mod machines;

@@ -452,6 +452,9 @@ pub struct TalosClusterStatus {
     /// If false, spec.cni.handover automatic starts nothing until you set it again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cni_handover_allowed: Option<bool>,
+    /// The last changes, corrections of drift and approvals, for "ichor history".
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub history: Option<Box<crate::ClusterHistory>>,
     /// Conditions. "Ready" is true while Ichor can manage the cluster, and "Healthy" while all approved machines are healthy.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]

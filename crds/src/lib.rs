@@ -19,6 +19,7 @@ pub mod conditions;
 mod earlier;
 mod etcd;
 mod hardware;
+mod history;
 mod identity;
 mod machine;
 mod meta;
@@ -61,6 +62,11 @@ pub(crate) use cni::CniHandoverStatus;
 pub use cni::{CiliumSettings, CniHandover, CniHandoverPhase, CniProvider, CniSettings};
 pub use etcd::{DeadMember, DeadMembers, DefragmentPolicy, EtcdAlarm, EtcdDatabase, EtcdWipe};
 pub use hardware::{BootImage, Hardware, HardwareDisk, HardwareLink};
+pub use history::{
+    ApprovalRecord, ChangeContent, ChangeOutcome, ChangedSetting, ClusterChange, ClusterHistory,
+    DriftCorrection, Edit, EditAction, HISTORY_MAX, MachineChange, MachineHistory, Receipt, Source,
+    SourceKind, USER_MAX, VersionChange, VersionedComponent,
+};
 pub use identity::{IdentityMatch, MachineIdentity};
 pub use machine::{
     Approval, ControllerFault, ControllerWarning, Delivery, DeliveryOutcome, EXPLANATION_MAX,
@@ -129,8 +135,17 @@ pub const REQUESTED_AT: &str = "ichor.maesh.dev/requested-at";
 /// Annotation that marks a TalosOperation or MachineReclaim as a copy, which starts nothing [copies-start-nothing]. Only
 /// admission can set it, when the object is created.
 pub const COPIED: &str = "ichor.maesh.dev/copied";
-/// Annotation with the user name of the person who approved or denied a TalosAccessRequest. Only admission can set it.
+/// Annotation with the user name of the last editor of a declaration's spec. Only admission can set it.
+pub const EDITED_BY: &str = "ichor.maesh.dev/edited-by";
+/// Annotation with the time of the edit by [`EDITED_BY`]. Only admission can set it.
+pub const EDITED_AT: &str = "ichor.maesh.dev/edited-at";
+/// Annotation of Kubernetes in which a user says why an object was edited.
+pub const CHANGE_CAUSE: &str = "kubernetes.io/change-cause";
+/// Annotation with the user name of the person who approved a TalosMachine, confirmed a MachineReclaim, resumed a
+/// TalosOperation, or approved or denied a TalosAccessRequest. Only admission can set it.
 pub const DECIDED_BY: &str = "ichor.maesh.dev/decided-by";
+/// Annotation with the time of the decision by [`DECIDED_BY`]. Only admission can set it.
+pub const DECIDED_AT: &str = "ichor.maesh.dev/decided-at";
 /// Annotation with the [`REQUEST_ID`] of the decision about a TalosAccessRequest. Only admission can set it. An approval
 /// without it is not signed [old-approvals-are-not-signed].
 pub const DECISION_ID: &str = "ichor.maesh.dev/decision-id";

@@ -19,6 +19,7 @@ mod errors;
 mod etcd;
 mod etcd_status;
 mod follow;
+mod history;
 mod init;
 mod interrupt;
 mod machine;
@@ -77,6 +78,9 @@ pub enum Command {
     /// Show what is broken, what needs manual action, and what is in progress.
     #[command(long_about = status::LONG_ABOUT)]
     Status(status::StatusArgs),
+    /// List what has happened to a cluster or a machine, who did it, and when.
+    #[command(long_about = history::LONG_ABOUT)]
+    History(Box<history::HistoryArgs>),
     /// Create clusters, show their state, reboot them, and shut them down.
     #[command(subcommand)]
     Cluster(Box<ClusterCommand>),
@@ -232,6 +236,7 @@ fn execute(command: Command) -> ExitCode {
         Command::Version(args) => exit_code(block_on(version::run(&args))),
         Command::Adopt(args) => exit_code(block_on(adopt::run(&args))),
         Command::Status(args) => exit_code(block_on(status::run(&args))),
+        Command::History(args) => exit_code(block_on(history::run(&args))),
         Command::Cluster(command) => exit_code(match *command {
             ClusterCommand::Create(args) => block_on(cluster::create(&args)),
             ClusterCommand::List(args) => block_on(objects::list_clusters(&args)),

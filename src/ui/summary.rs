@@ -87,7 +87,8 @@ pub fn api_name(value: impl serde::Serialize) -> String {
         .to_owned()
 }
 
-fn health(level: Level) -> Health {
+/// Converts a level to its form in the API.
+pub fn health(level: Level) -> Health {
     match level {
         Level::Broken => Health::Failed,
         Level::NotKnown => Health::NotKnown,

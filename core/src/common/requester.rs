@@ -1,6 +1,8 @@
-//! Determines who created an object: a user, a service account, or a policy of the cluster.
+//! Determines who has created, edited or decided about an object: a user, a service account, or a
+//! policy of the cluster.
 
-use ichor_crds::{AUTOMATIC, REQUESTED_BY};
+use ichor_crds::{AUTOMATIC, DECIDED_AT, DECIDED_BY, EDITED_AT, EDITED_BY, REQUESTED_BY};
+use k8s_openapi::jiff::Timestamp;
 use kube::core::ObjectMeta;
 
 /// The beginning of the name of each shutdown that `spec.powerCut` creates.
@@ -38,15 +40,22 @@ impl<'a> Requester<'a> {
         let Some(user) = recorded_user(metadata) else {
             return is_for_power_cut.then_some(Self::PowerCutPolicy);
         };
+        Some(match Self::named(user) {
+            Self::ServiceAccount(_) if is_for_power_cut => Self::PowerCutPolicy,
+            Self::ServiceAccount(_) if is_automatic => Self::ClusterPolicy,
+            other => other,
+        })
+    }
+
+    /// Returns the user or the service account with this Kubernetes user name.
+    pub fn named(user: &'a str) -> Self {
         let account = user
             .strip_prefix("system:serviceaccount:")
             .and_then(|account| account.split_once(':'));
-        Some(match account {
-            Some(_) if is_for_power_cut => Self::PowerCutPolicy,
-            Some(_) if is_automatic => Self::ClusterPolicy,
+        match account {
             Some((_namespace, name)) => Self::ServiceAccount(name),
             None => Self::User(user),
-        })
+        }
     }
 
     /// Returns the requester as a part of a sentence, such as `service account flux`.
@@ -57,6 +66,36 @@ impl<'a> Requester<'a> {
             Self::ServiceAccount(name) => format!("service account {name}"),
             Self::User(name) => name.to_owned(),
         }
+    }
+}
+
+/// Who has done something to an object, and when, as admission has recorded it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Stamp<'a> {
+    /// The Kubernetes user name. It is not escaped.
+    pub by: &'a str,
+    /// The time of the request.
+    pub at: Timestamp,
+}
+
+impl<'a> Stamp<'a> {
+    /// Returns the last edit of a declaration's spec.
+    pub fn of_edit(metadata: &'a ObjectMeta) -> Option<Self> {
+        Self::read(metadata, EDITED_BY, EDITED_AT)
+    }
+
+    /// Returns the approval of a machine, the confirmation of a reclaim, or the last resume of an
+    /// operation.
+    pub fn of_decision(metadata: &'a ObjectMeta) -> Option<Self> {
+        Self::read(metadata, DECIDED_BY, DECIDED_AT)
+    }
+
+    fn read(metadata: &'a ObjectMeta, user_key: &str, time_key: &str) -> Option<Self> {
+        let annotations = metadata.annotations.as_ref()?;
+        Some(Self {
+            by: annotations.get(user_key)?,
+            at: annotations.get(time_key)?.parse().ok()?,
+        })
     }
 }
 

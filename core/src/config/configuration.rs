@@ -13,10 +13,10 @@ use crate::config::install_settings::INSTALL_IMAGE;
 use crate::config::lookup::find;
 use crate::config::risks::Risks;
 use crate::config::tested::{Refusal, Tested, TestedPatches};
-use crate::config::{patch_text, reach, reboot_cause, rotation, sections, skew, tags};
+use crate::config::{patch_text, reach, reboot_cause, rotation, sections, skew, sources, tags};
 use crate::earlier::render::{Rewrite, corrections};
 use crate::last_change::LastChange;
-use ichor_crds::{Install, TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage};
+use ichor_crds::{Install, Source, TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage};
 use ichor_machineconfig::{
     Concealed, Config, Difference, Encryption, Finding, Input, Inventory, Part, RankedPatch,
     RenderError, Running, Secrets, Weight, findings, findings_allowing,
@@ -156,6 +156,8 @@ pub struct Update {
     /// Whether a patch sets the installer image. The image alone does not show this, because a
     /// configuration keeps its image after that patch is deleted.
     pub has_patched_image: bool,
+    /// What the configuration was rendered from.
+    pub sources: Box<[Source]>,
 }
 
 impl Update {
@@ -410,6 +412,7 @@ impl Objects {
         }
         Update {
             has_patched_image,
+            sources: sources::of(&self.cluster, &self.machine, &self.patches, &self.storages),
             tried_patches: reboot_cause::causing_patches(
                 &self.patches,
                 render_without,

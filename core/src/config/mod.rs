@@ -27,6 +27,7 @@ pub mod risks;
 pub mod rotation;
 pub(crate) mod sections;
 mod skew;
+pub(crate) mod sources;
 mod static_addresses;
 pub mod subnets;
 pub(crate) mod tags;

@@ -7,6 +7,7 @@ pub mod change;
 mod conditions;
 mod facts;
 mod health;
+mod history;
 mod hold;
 mod inside;
 mod installer_error;

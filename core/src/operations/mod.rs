@@ -17,6 +17,7 @@ mod endpoint;
 #[cfg(test)]
 mod endpoint_tests;
 mod entry;
+mod from_version;
 mod gone;
 #[cfg(test)]
 mod guard_tests;
@@ -165,6 +166,16 @@ impl OperationFacts {
             && let Some(hostname) = old.hostname()
         {
             draft.set_replaced_hostname(hostname);
+        }
+        // Another upgrade may run while this one waits.
+        if !self
+            .operation
+            .status
+            .iter()
+            .any(TalosOperationStatus::has_started)
+            && let Some(cluster) = &self.cluster
+        {
+            draft.set_from_version(from_version::from_version(&self.operation.spec, cluster));
         }
         draft
     }

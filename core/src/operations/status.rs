@@ -320,6 +320,11 @@ impl Draft {
         }
     }
 
+    /// Sets the version before an upgrade.
+    pub(super) fn set_from_version(&mut self, version: Option<String>) {
+        self.status.from_version = version;
+    }
+
     /// Reports the current step.
     pub(super) fn running(mut self, reason: &str, message: &str) -> Self {
         self.status.phase = OperationPhase::InProgress;

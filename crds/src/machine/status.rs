@@ -98,7 +98,7 @@ pub struct TalosMachineStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 128))]
     pub applied_hash: Option<String>,
-    /// Time when a configuration was last applied.
+    /// Time when a configuration was last applied. A change that came with a reboot counts once the machine has stayed healthy with it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub applied_at: Option<Time>,
     /// Time when the machine was first found to run the rendered configuration. While neither this field nor appliedAt is set, every configuration change of the machine needs an entry in the TalosCluster's spec.accept.
@@ -188,6 +188,9 @@ pub struct TalosMachineStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = EXPLANATION_MAX))]
     pub installer_error: Option<String>,
+    /// When the machine got its last changes, for "ichor history".
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub history: Option<Box<crate::MachineHistory>>,
     /// Waits that began before Ichor was upgraded.
     #[serde(default, skip_serializing_if = "Inherited::is_empty")]
     pub inherited: Inherited,

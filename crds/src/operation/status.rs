@@ -46,7 +46,7 @@ pub struct TalosOperationStatus {
     /// Time when a person last requested a retry of a failed step.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_retry: Option<Time>,
-    /// For an upgrade: version before the operation.
+    /// For an upgrade: version before the operation. If the machines ran several, the newest.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub from_version: Option<String>,

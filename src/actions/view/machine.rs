@@ -30,6 +30,7 @@ pub fn machine_view(machine: &TalosMachine, inventory: &Inventory, now: Timestam
     ));
     rows.extend(other_conditions(conditions, assessment));
     rows.extend(change_rows(machine));
+    rows.extend(super::history::last_change_row(machine));
     rows.extend(
         inventory
             .node_warning(&name)

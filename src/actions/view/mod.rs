@@ -1,23 +1,21 @@
 //! Shows an object to a person: its properties, its conditions in plain words, and what to do next.
 
+pub mod history;
 pub mod overview;
 pub(crate) mod plan;
 pub(crate) mod support;
 
 mod authorities;
-mod change;
 mod cluster;
 mod direct;
-mod history;
 mod machine;
 mod operation;
 mod vitals;
 
-pub use change::machine_view_with_change;
 pub(crate) use cluster::{agenda_lines, cluster_view, versions_cell};
 pub(crate) use direct::direct_view;
-pub(crate) use history::last_operations;
-pub(crate) use machine::{ImageContent, machine_rows, machine_view, next_with_logs};
+pub use machine::machine_view;
+pub(crate) use machine::{ImageContent, machine_rows, next_with_logs};
 pub(crate) use operation::operation_view;
 pub(crate) use vitals::{failing_service_hint, vitals_rows};
 

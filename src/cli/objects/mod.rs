@@ -22,8 +22,8 @@ use crate::actions::text::ichor_command;
 use crate::actions::text::rows::{Row, paragraph};
 use crate::actions::view::overview::{self, Assessed};
 use crate::actions::view::{
-    View, cluster_view, direct_view, failing_service_hint, last_operations,
-    machine_view_with_change, next_with_logs, operation_view, vitals_rows,
+    View, cluster_view, direct_view, failing_service_hint, history, machine_view, next_with_logs,
+    operation_view, vitals_rows,
 };
 use crate::runtime::{clock, names};
 use ichor_core::Parsed;
@@ -234,8 +234,9 @@ pub async fn show_machine(args: &ShowMachineArgs) -> anyhow::Result<Outcome> {
     let name = machine.name_any();
     let inventory = overview::inventory_for_machine(&client, &machine).await?;
     let assessment = inventory.machine(&name, clock::now());
-    let mut view = machine_view_with_change(&client, &machine, &inventory).await;
-    view.rows.extend(last_operations(&client, &machine).await);
+    let mut view = machine_view(&machine, &inventory, clock::now());
+    view.rows
+        .extend(Box::pin(history::recent_entries(&client, &machine)).await);
     if !machine.is_approved() || assessment.level == Level::PoweredOff {
         return print_view(&view, &inventory.controller());
     }

@@ -26,13 +26,14 @@ use ichor_core::common::applied::is_applied;
 use ichor_core::common::text::remote;
 use ichor_core::config::rotation;
 use ichor_core::git::{pruned, quiet, tools::Tool};
+use ichor_core::history;
 use ichor_core::machines::is_powered_off;
 use ichor_core::machines::{configures_machines, is_running, keys_differ, keys_hash};
 use ichor_core::operations::{blocked, is_over, reboot_policy};
 use ichor_core::policies::{self, POLICIES};
 use ichor_crds::{
-    MachineReclaim, ManifestObject, TalosCluster, TalosClusterStatus, TalosConfigPatch,
-    TalosMachine, TalosOperation, TalosStorage,
+    ClusterHistory, MachineReclaim, ManifestObject, TalosCluster, TalosClusterStatus,
+    TalosConfigPatch, TalosMachine, TalosOperation, TalosStorage,
 };
 use ichor_machineconfig::Keys;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
@@ -139,13 +140,14 @@ fn tool_changed<K: Resource>(before: &K, now: &K) -> bool {
     Tool::of(before.meta()) != Tool::of(now.meta()) || is_applied(before) != is_applied(now)
 }
 
-/// Whether a machine has another health, runs other versions, keys, virtual addresses or manifests, should run another image or reboot, or reports another database of etcd.
+/// Whether a machine has another health, runs other versions, keys, virtual addresses or manifests, should run another image or reboot, reports another database of etcd, or adds to the history.
 fn running_changed(before: &TalosMachine, now: &TalosMachine) -> bool {
     let [old_vips, new_vips] =
         [before, now].map(|it| it.status.iter().flat_map(|it| &it.virtual_addresses));
     let [old_etcd, new_etcd] = [before, now].map(|it| database::of_cluster(&[it]));
     versions(before) != versions(now)
         || affects_health(before, now)
+        || history::is_affected_by(before, now)
         || is_powered_off(before) != is_powered_off(now)
         || old_etcd != new_etcd
         || reboot_policy::affects_policy(before, now)
@@ -296,6 +298,7 @@ impl ClusterReconciler {
             again = again.min(wait.unwrap_or(again));
         }
         add_health(&mut status, &cluster, &machines, now);
+        status.history = self.history(&cluster, &complete);
         if !is_usable
             || cilium::is_polled(&cluster, &status)
             || wiped::deleted_restore(&status).is_some()
@@ -311,6 +314,32 @@ impl ClusterReconciler {
             self.known.set(cluster.name_any(), ());
         }
         Ok(next)
+    }
+
+    /// Returns the history of a cluster, with what its machines have to add.
+    fn history(
+        &self,
+        cluster: &TalosCluster,
+        machines: &[&TalosMachine],
+    ) -> Option<Box<ClusterHistory>> {
+        let name = cluster.name_any();
+        let (patches, storages) = (self.patches.all(), self.storages.all());
+        let patches: Vec<_> = patches
+            .iter()
+            .map(|patch| patch.object())
+            .filter(|patch| patch.spec.cluster_ref.name == name)
+            .collect();
+        let storages: Vec<_> = storages
+            .iter()
+            .map(|storage| storage.object())
+            .filter(|storage| storage.spec.cluster_ref.name == name)
+            .collect();
+        history::collect(&history::Declarations {
+            cluster,
+            machines,
+            patches: &patches,
+            storages: &storages,
+        })
     }
 
     /// Finds out whether the patches and storages of a cluster, and their settings, are gone.

@@ -13,6 +13,7 @@ mod described;
 mod details;
 mod diff;
 mod fields;
+mod history;
 mod inspection;
 mod machines;
 mod objects;
@@ -27,9 +28,9 @@ mod versions;
 use super::state::Ui;
 use connectrpc::Router;
 use ichor_api::{
-    AccessServiceExt, BackupServiceExt, InspectionServiceExt, MachineServiceExt, ObjectServiceExt,
-    OperationServiceExt, PatchServiceExt, ReclaimServiceExt, SessionServiceExt, SettingsServiceExt,
-    VersionServiceExt,
+    AccessServiceExt, BackupServiceExt, HistoryServiceExt, InspectionServiceExt, MachineServiceExt,
+    ObjectServiceExt, OperationServiceExt, PatchServiceExt, ReclaimServiceExt, SessionServiceExt,
+    SettingsServiceExt, VersionServiceExt,
 };
 use std::sync::Arc;
 
@@ -38,6 +39,7 @@ pub fn router(ui: Arc<Ui>) -> Router {
     let services = [
         AccessServiceExt::register,
         BackupServiceExt::register,
+        HistoryServiceExt::register,
         InspectionServiceExt::register,
         MachineServiceExt::register,
         ObjectServiceExt::register,

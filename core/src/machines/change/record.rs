@@ -44,6 +44,7 @@ pub(crate) fn record_update(
 ) -> TalosMachineStatus {
     let sent = records_for_call(facts, Call::Update(update, mode), settings);
     let mut announced = facts.machine.status.clone().unwrap_or_default();
+    announced.history.clone_from(&accepted.history);
     let is_newly_staged_or_tried = match mode {
         Mode::Apply => false,
         Mode::TryNetwork | Mode::TryOnlyControlPlane => true,

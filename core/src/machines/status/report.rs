@@ -10,7 +10,7 @@ use crate::machines::facts::{Facts, Trial};
 use crate::machines::health::{api_server, readiness, restarts, volumes};
 use crate::machines::hold::Hold;
 use crate::machines::joining::bootstrap;
-use crate::machines::{Settings, status};
+use crate::machines::{Settings, history, status};
 use ichor_crds::conditions::operation::FINDING_UNCONFIRMED;
 use ichor_crds::conditions::{STALLED, machine as reason};
 use ichor_crds::{TalosClusterStatus, TalosMachineStatus};
@@ -99,6 +99,7 @@ pub(crate) fn report(
     reboot::forget_ended_request(&mut status, facts);
     forget_unsafe_stage(&mut status);
     forget_ended_change(&mut status);
+    history::note_reading(&mut status, facts);
     derive_conditions(&mut status, &facts.machine, facts.now);
     // A converged machine is read again, "so an unreachable node ends up Ready=False"
     // (record 0086).

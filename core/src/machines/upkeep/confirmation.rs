@@ -21,6 +21,7 @@ use crate::machines::change::tries::{
 };
 use crate::machines::conditions::derive_conditions;
 use crate::machines::health::readiness::{set_health, unhealthy_hold};
+use crate::machines::history;
 use crate::machines::hold::set_ready;
 use crate::machines::{ControllerLog, Facts, Report, Settings, rules};
 use crate::talos::address::record_address;
@@ -205,6 +206,7 @@ pub(in crate::machines) fn confirm<C>(
     status.applied_at = Some(Time(truncate_to_seconds(now)));
     status.network_try = None;
     status.staged = None;
+    history::note_accepted(&mut status, now);
     unpublish(&mut status);
     if let Some(address) = facts.moved_to {
         record_address(&mut status, machine, address);

@@ -18,7 +18,7 @@ use crate::machines::change::stage::{has_lost_stage, note_stage};
 use crate::machines::health::readiness::unhealthy_hold;
 use crate::machines::hold::{Hold, set_ready};
 use crate::machines::status::report::{Report, report};
-use crate::machines::{Facts, Settings, configures_machines};
+use crate::machines::{Facts, Settings, configures_machines, history};
 use crate::talos::calls::Answer;
 use crate::talos::membership::has_joined;
 use ichor_crds::conditions::machine as reason;
@@ -206,6 +206,7 @@ fn apply<C>(
     status.staged = None;
     unpublish(status);
     let announced = record_update(status, facts, update, Mode::Apply, settings);
+    history::note_accepted(status, facts.now);
     let (machine, now) = (&facts.machine, facts.now);
     if health.is_none()
         && unhealthy_hold(facts, settings).is_none()

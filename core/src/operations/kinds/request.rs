@@ -206,6 +206,11 @@ impl<'a> Request<'a> {
         }
     }
 
+    /// Returns the target version of an upgrade.
+    pub fn version(self) -> Option<&'a str> {
+        self.kind().version
+    }
+
     /// Returns the subject of the request, to show to users: a version, a snapshot or a machine.
     pub fn subject(self) -> Option<&'a str> {
         let kind = self.kind();

@@ -1,0 +1,196 @@
+//! The entries that the status of a cluster stores: changes, corrections of drift, and approvals.
+
+use super::entry::{Entry, Kind, OnMachine, edit, first_setting};
+use crate::actions::machine::inspection::role_name;
+use crate::actions::text::rows::{Row, paragraph, row};
+use ichor_core::MachineExt as _;
+use ichor_core::history::{self, Arrival};
+use ichor_core::overview::{Level, minute};
+use ichor_crds::{
+    ApprovalRecord, ChangeContent, ChangeOutcome, ClusterChange, DriftCorrection, TalosMachine,
+};
+use k8s_openapi::jiff::Timestamp;
+use kube::ResourceExt as _;
+use std::collections::BTreeMap;
+
+/// Number of edits that the title of a change names.
+const EDITS_IN_TITLE: usize = 2;
+
+/// Returns the entries of the changes, with the times of these machines.
+pub(super) fn changes(changes: &[ClusterChange], machines: &[TalosMachine]) -> Vec<Entry> {
+    let mut entries: BTreeMap<_, _> = changes
+        .iter()
+        .map(|stored| (stored.number, change(stored)))
+        .collect();
+    for machine in machines {
+        for (number, arrival) in history::arrivals(changes, machine) {
+            let (time, state) = match arrival {
+                Arrival::Pending => (None, "pending"),
+                Arrival::Received(time) => (Some(time), "applied"),
+                Arrival::Failed(time) => (Some(time), "failed"),
+            };
+            if let Some(entry) = entries.get_mut(&number) {
+                entry.machines.push(on_machine(machine, time, state));
+            }
+        }
+    }
+    for entry in entries.values_mut() {
+        sort_by_time(&mut entry.machines);
+    }
+    entries.into_values().collect()
+}
+
+fn change(change: &ClusterChange) -> Entry {
+    let edits = &change.content.edits;
+    let edited_at = edits.iter().filter_map(|edit| edit.at.as_ref()).max();
+    let time = edited_at.unwrap_or(&change.seen_at).0;
+    let users = edits.iter().filter_map(|edit| edit.by.clone()).collect();
+    let count = format!("{} of {}", change.changed_machines, change.machines);
+    let (outcome, level, progress) = match change.outcome {
+        ChangeOutcome::Pending => ("Pending", Level::InProgress, Some(count)),
+        ChangeOutcome::Applied => ("Applied", Level::Working, None),
+        ChangeOutcome::Failed => ("Failed", Level::Broken, None),
+        ChangeOutcome::Withdrawn => ("Withdrawn", Level::Inactive, None),
+        ChangeOutcome::Incomplete => ("Incomplete", Level::Inactive, Some(count)),
+    };
+    let title = title(&change.content);
+    Entry {
+        level,
+        progress,
+        message: change.failure.clone(),
+        cause: change.cause.clone(),
+        content: change.content.clone(),
+        ..Entry::new(Kind::Change, change_id(change), time, title, outcome).by(users)
+    }
+}
+
+/// `change-12`
+pub(super) fn change_id(change: &ClusterChange) -> String {
+    format!("change-{}", change.number)
+}
+
+/// `patch inotify edited, patch kubelet removed, and more`
+pub(super) fn title(content: &ChangeContent) -> String {
+    let mut edits: Vec<_> = content.edits.iter().map(edit).collect();
+    edits.dedup();
+    if edits.len() > EDITS_IN_TITLE {
+        edits.truncate(EDITS_IN_TITLE);
+        edits.push("and more".to_owned());
+    }
+    edits.join(", ")
+}
+
+/// Returns the entry of a correction. It has no author, because Ichor cannot know who has changed
+/// the machine.
+pub(super) fn correction(correction: DriftCorrection) -> Entry {
+    let time = correction.at.0;
+    let machine = OnMachine {
+        name: correction.machine,
+        hostname: correction.hostname,
+        time: Some(time),
+        state: "corrected".to_owned(),
+        from_version: None,
+    };
+    let id = id_of_machine("drift", &machine, time);
+    let title = format!("drift of {} corrected", machine.label());
+    Entry {
+        content: correction.content,
+        machines: vec![machine],
+        ..Entry::new(Kind::Correction, id, time, title, "Applied")
+    }
+}
+
+/// Returns the entries of the stored approvals, and of those that only their machines still have.
+pub(super) fn approvals(stored: Vec<ApprovalRecord>, machines: &[TalosMachine]) -> Vec<Entry> {
+    let key = |approval: &ApprovalRecord| (approval.at.0, approval.machine.clone());
+    let mut entries: BTreeMap<_, _> = stored
+        .into_iter()
+        .map(|stored| (key(&stored), approval(stored, None)))
+        .collect();
+    for machine in machines {
+        if let Some(current) = history::approval(machine) {
+            entries.insert(key(&current), approval(current, Some(machine)));
+        }
+    }
+    entries.into_values().collect()
+}
+
+/// Returns the entry of an approval. `machine` is its machine, if that was read and still exists.
+fn approval(approval: ApprovalRecord, machine: Option<&TalosMachine>) -> Entry {
+    let time = approval.at.0;
+    let verb = if approval.adopted {
+        "adopted"
+    } else {
+        "approved"
+    };
+    let joined_at = machine
+        .and_then(|machine| machine.status.as_ref()?.joined_at.as_ref())
+        .filter(|joined| !approval.adopted && joined.0 >= time);
+    let machine = OnMachine {
+        name: approval.machine,
+        hostname: approval.hostname,
+        time: Some(joined_at.map_or(time, |joined| joined.0)),
+        state: if joined_at.is_some() { "joined" } else { verb }.to_owned(),
+        from_version: None,
+    };
+    let id = id_of_machine("approval", &machine, time);
+    let role = approval
+        .role
+        .map_or_default(|role| format!(" as {}", role_name(role)));
+    let title = format!("{} {verb}{role}", machine.label());
+    let outcome = if approval.adopted {
+        "Adopted"
+    } else {
+        "Approved"
+    };
+    Entry {
+        machines: vec![machine],
+        ..Entry::new(Kind::Approval, id, time, title, outcome).by(Vec::from_iter(approval.by))
+    }
+}
+
+/// Returns a short ID for something that has happened to one machine.
+fn id_of_machine(prefix: &str, machine: &OnMachine, time: Timestamp) -> String {
+    let hash = ichor_core::common::text::hash(&format!("{} {time}", machine.name));
+    format!("{prefix}-{hash:.6}")
+}
+
+pub(super) fn on_machine(
+    machine: &TalosMachine,
+    time: Option<Timestamp>,
+    state: &str,
+) -> OnMachine {
+    OnMachine {
+        name: machine.name_any(),
+        hostname: machine.hostname().map(str::to_owned),
+        time,
+        state: state.to_owned(),
+        from_version: None,
+    }
+}
+
+/// Sorts machines by their time. Those without one come last.
+pub(super) fn sort_by_time(machines: &mut [OnMachine]) {
+    machines.sort_by_cached_key(|machine| {
+        let time = machine.time.unwrap_or(Timestamp::MAX);
+        (time, machine.label().to_owned())
+    });
+}
+
+/// Returns the row that says when the configuration of a machine last changed. It also says how,
+/// unless a later change is pending.
+pub(in crate::actions::view) fn last_change_row(machine: &TalosMachine) -> Option<Row> {
+    if let Some(change) = history::last_change(machine)
+        && let Some(time) = &change.received_at
+    {
+        let what = if change.is_drift() {
+            "drift corrected".to_owned()
+        } else {
+            title(&change.content)
+        };
+        let setting = first_setting(&change.content).map_or_default(|text| format!(": {text}"));
+        let text = format!("{}, {what}{setting}", minute(time.0));
+        return Some(paragraph("changed", &text));
+    }
+    Some(row("changed", minute(machine.applied_at()?)))
+}
