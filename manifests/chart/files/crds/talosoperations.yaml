@@ -799,6 +799,12 @@ spec:
                 - Withdrawn
                 - ShutdownIncomplete
                 type: string
+              expectedMachines:
+                description: >-
+                  Number of machines that a rollout expects, if status.machines has more or fewer.
+                  For example, rebootPolicy lists only those that may reboot now.
+                format: int32
+                type: integer
               failureReason:
                 description: >-
                   Reason why a step of the operation, such as a drain, failed. While it is set,
