@@ -315,10 +315,8 @@ fn the_total_includes_the_machines_that_may_not_reboot_yet() {
     for reconcile in 0..60 {
         // Like a control plane, it is not due while another machine is away.
         let is_away = site.phases().contains(&InProgress);
-        set_due(
-            &mut site,
-            reconcile > 1 && (!is_away || site.reboots.len() > 1),
-        );
+        let is_due = reconcile > 1 && (!is_away || site.reboots.len() > 1);
+        set_due(&mut site, is_due);
         site.run(1);
         let tally = Tally::of(&site.snapshot.operation);
         counts.push((tally.left, tally.total));

@@ -12,8 +12,8 @@ use crate::overview::inventory::PATCH;
 use crate::talos::membership::ready;
 use ichor_crds::conditions::{READY, machine as reason};
 use ichor_crds::{
-    ChangeOutcome, ClusterChange, Edit, EditAction, SourceKind, TalosCluster,
-    TalosConfigPatch, TalosMachine,
+    ChangeOutcome, ClusterChange, Edit, EditAction, SourceKind, TalosCluster, TalosConfigPatch,
+    TalosMachine,
 };
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
@@ -35,8 +35,8 @@ pub(super) struct Changes {
     spreads: BTreeMap<i64, Spread>,
     /// The numbers of the changes with which a machine has yet to stay healthy.
     unproven: BTreeSet<i64>,
-    /// The names of the machines that wait for the end of a commit, and have yet to note its change.
-    pub(super) awaiting_commit: Vec<String>,
+    /// Whether a machine waits for the end of a commit that is no change yet.
+    pub(super) awaits_commit: bool,
     /// The revisions from which the machines were last rendered, by the name of the patch.
     rendered: BTreeMap<String, BTreeSet<i64>>,
     /// The patches that exist, by name.
@@ -68,21 +68,33 @@ impl Changes {
     /// Adds an approved machine. If `is_unproven`, it has yet to stay healthy with its last change.
     pub(super) fn add_machine(&mut self, machine: &TalosMachine, is_unproven: bool) {
         let last = history::last_change(machine);
-        let has_open_change = last.is_some_and(|change| change.received_at.is_none());
-        let why = ready(machine).map_or("", |ready| ready.reason.as_str());
-        if why == reason::CHANGE_PENDING && !has_open_change {
-            self.awaiting_commit.push(machine.name_any());
-        }
+        let ready = ready(machine);
+        let why = ready.map_or("", |ready| ready.reason.as_str());
         if COMPARED_REASONS.contains(&why) {
             self.add_sources(machine);
         }
-
         let is_pending = |change: &ClusterChange| change.outcome == ChangeOutcome::Pending;
-        if !is_unproven && !self.stored.iter().any(is_pending) {
-            return;
+        let first_open = self.stored.iter().position(is_pending);
+        let first = first_open.unwrap_or(self.stored.len().saturating_sub(1));
+        let mut arrivals = history::arrivals(&self.stored[first..], machine);
+
+        // A machine notes a change only in its turn. If it has waited since before the newest change
+        // began, it waits for that change.
+        let has_open_change = last.is_some_and(|change| change.received_at.is_none());
+        if why == reason::CHANGE_PENDING && !has_open_change {
+            let since = ready.map(|ready| &ready.last_transition_time);
+            match self.stored.last() {
+                Some(newest)
+                    if since <= Some(&newest.seen_at) && !arrivals.contains_key(&newest.number) =>
+                {
+                    arrivals.insert(newest.number, Arrival::Pending);
+                }
+                Some(_) | None => self.awaits_commit = true,
+            }
         }
+
         let last_received = last.and_then(|change| Some(change.received_at.as_ref()?.0));
-        for (number, arrival) in history::arrivals(&self.stored, machine) {
+        for (number, arrival) in arrivals {
             let spread = self.spreads.entry(number).or_default();
             match arrival {
                 Arrival::Pending if machine.is_control_plane() => {
@@ -119,7 +131,7 @@ impl Changes {
 
     /// Returns the names of the new and edited patches of the commit that machines wait for.
     pub(super) fn committed_patches(&self) -> Vec<&String> {
-        if self.awaiting_commit.is_empty() {
+        if !self.awaits_commit {
             return Vec::new();
         }
         self.patches
@@ -160,18 +172,13 @@ impl Changes {
             .unwrap_or_default();
         let count = |stored: i32| usize::try_from(stored).unwrap_or_default();
         let done = count(change.changed_machines).max(spread.received.len());
-        let mut known = done + spread.waiting_control_planes + spread.waiting_workers;
-        // The machines note a change one after the other. Once one has it, others await a later commit.
-        if change.outcome == ChangeOutcome::Pending && done == 0 {
-            known += self.awaiting_commit.len();
-        }
-        let total = count(change.machines).max(known);
+        let waiting = spread.waiting_control_planes + spread.waiting_workers;
+        let total = count(change.machines).max(done + waiting);
         let machines = if total == 1 { "machine" } else { "machines" };
         let progress = format!("on {done} of {total} {machines}");
 
         let mut detail = String::new();
-        let is_spreading = change.outcome == ChangeOutcome::Pending
-            || (change.outcome == ChangeOutcome::Applied && self.unproven.contains(&change.number));
+        let is_spreading = waiting > 0 || self.unproven.contains(&change.number);
         let (tone, state) = match change.outcome {
             ChangeOutcome::Applied if !is_spreading => (Tone::Done, format!("applied {progress}")),
             ChangeOutcome::Applied | ChangeOutcome::Pending => {
@@ -183,13 +190,8 @@ impl Changes {
                 }
                 (Tone::Working, format!("{progress} so far"))
             }
-            ChangeOutcome::Failed => {
-                detail = change
-                    .failure
-                    .as_ref()
-                    .map_or_default(|why| format!(" ({why})"));
-                (Tone::Fault, "failed".to_owned())
-            }
+            // The status at the end of the watch has the cause.
+            ChangeOutcome::Failed => (Tone::Fault, "failed".to_owned()),
             ChangeOutcome::Withdrawn => (
                 Tone::Later,
                 "withdrawn before any machine got it".to_owned(),

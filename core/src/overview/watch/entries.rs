@@ -197,7 +197,7 @@ fn edits_entry(
             "Ichor is about to act on {}",
             listed(&Vec::from_iter(objects))
         )
-    } else if changes.is_some_and(|changes| !changes.awaiting_commit.is_empty()) {
+    } else if changes.is_some_and(|changes| changes.awaits_commit) {
         "Ichor has seen an edit, and waits briefly for further ones".to_owned()
     } else {
         return None;
@@ -284,9 +284,10 @@ fn machine_entry(
     let label = inventory.label(name);
     let state = inventory.machine(name, now);
     let standing = inventory.machine_standing(name, now);
+    // Nobody expects a machine to be healthy while it is being installed.
+    let is_joining = state.level == Level::InProgress && inventory.node(name).is_none();
     let says = |pace, progress: &str| {
-        // Nobody expects the health of a machine that is being installed.
-        let text = if standing.health == NOT_KNOWN || standing.health == progress {
+        let text = if is_joining || [NOT_KNOWN, progress].contains(&standing.health.as_str()) {
             format!("{label}: {progress}")
         } else {
             format!("{label}: {}, {progress}", standing.health)
@@ -335,6 +336,10 @@ fn machine_entry(
             ),
             ..says(Pace::Active, "has a change that may repair it")
         },
+        // Its status still has the fault from before the change.
+        (Level::InProgress, Some(Change::Healing { .. })) => {
+            says(pace(&state), "has a change that may repair it")
+        }
         (Level::InProgress, _) if state.reason == UNREPORTED => says(
             pace(&state),
             "approved, and Ichor is about to connect to it",

@@ -1,6 +1,6 @@
 //! Tests what a watch says.
 
-use super::tests::{failed, reading, with_condition, with_status};
+use super::tests::{reading, with_condition, with_status};
 use super::*;
 use crate::overview::inventory::{OPERATION, PATCH};
 use crate::overview::tests::{cluster, condition, inventory, machine, now, other};
@@ -103,7 +103,7 @@ fn noted(machine: Value, received_at: Option<&str>) -> Value {
 fn with_change(machines: Vec<Value>, outcome: &str, done: i32, total: i32) -> Objects {
     let change = json!({
         "number": 1, "seenAt": SEEN_AT, "content": content(), "outcome": outcome,
-        "changedMachines": done, "machines": total, "failure": "on a, the kubelet is dead",
+        "changedMachines": done, "machines": total,
     });
     Objects {
         cluster: Some(with_status(
@@ -174,26 +174,15 @@ fn a_change_has_a_fixed_total_and_an_estimate_once_a_machine_is_done() {
     let first = || got("a", "2026-12-01T11:58:40Z");
     let second = got("b", "2026-12-01T11:59:50Z");
     let readings = [
-        // Only one machine has noted the change, and then the cluster has yet to count the others.
+        // Each machine notes the change only in its turn, and the cluster counts it later still.
         with_change(
             vec![open("a"), due("b"), due("c"), due("d")],
             "Pending",
             0,
             1,
         ),
-        with_change(
-            vec![open("a"), open("b"), open("c"), open("d")],
-            "Pending",
-            0,
-            2,
-        ),
-        with_change(
-            vec![first(), open("b"), open("c"), open("d")],
-            "Pending",
-            0,
-            4,
-        ),
-        with_change(vec![first(), second, open("c"), open("d")], "Pending", 2, 4),
+        with_change(vec![first(), due("b"), due("c"), due("d")], "Applied", 1, 1),
+        with_change(vec![first(), second, due("c"), open("d")], "Pending", 1, 2),
     ];
     let want = [
         "Working Patch x: on 0 of 4 machines so far",
@@ -207,10 +196,7 @@ fn a_change_has_a_fixed_total_and_an_estimate_once_a_machine_is_done() {
 fn only_a_change_that_ends_during_the_watch_reports_its_outcome() {
     for (outcome, want) in [
         ("Applied", "Done Patch x: applied on 1 of 2 machines"),
-        (
-            "Failed",
-            "Fault Patch x: failed (on a, the kubelet is dead)",
-        ),
+        ("Failed", "Fault Patch x: failed"),
         (
             "Withdrawn",
             "Later Patch x: withdrawn before any machine got it",
