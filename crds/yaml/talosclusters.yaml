@@ -912,6 +912,292 @@ spec:
                 description: Number of healthy machines out of all approved machines, such as 2/3.
                 maxLength: 32
                 type: string
+              history:
+                description: The last changes, corrections of drift and approvals, for "ichor history".
+                properties:
+                  approvals:
+                    description: The last approvals of machines, oldest first.
+                    items:
+                      description: The approval of a machine.
+                      properties:
+                        adopted:
+                          description: Whether the machine already ran in the cluster, and was adopted.
+                          type: boolean
+                        at:
+                          description: Time of the approval.
+                          format: date-time
+                          type: string
+                        by:
+                          description: User who has approved the machine.
+                          maxLength: 256
+                          type: string
+                        hostname:
+                          description: Hostname of the machine.
+                          maxLength: 253
+                          type: string
+                        machine:
+                          description: Name of the TalosMachine.
+                          maxLength: 253
+                          type: string
+                        role:
+                          description: Role of the machine.
+                          enum:
+                          - controlplane
+                          - worker
+                          type: string
+                      required:
+                      - at
+                      - machine
+                      type: object
+                    maxItems: 50
+                    type: array
+                  changes:
+                    description: The last changes of the configuration, oldest first.
+                    items:
+                      description: >-
+                        Edits that were made together, and that change the configuration of at least
+                        one machine.
+                      properties:
+                        cause:
+                          description: Annotation kubernetes.io/change-cause of an edited object.
+                          maxLength: 512
+                          type: string
+                        changedMachines:
+                          description: Number of machines that have got the change.
+                          format: int32
+                          type: integer
+                        content:
+                          description: The edited objects, and the settings that they change.
+                          properties:
+                            edits:
+                              description: The edited objects. Drift has none.
+                              items:
+                                description: The edit of one object.
+                                properties:
+                                  action:
+                                    description: "Added or Removed: the object begins or ceases to apply to a machine. Edited: its spec has changed. SecretEdited: the Secret of a patch has."
+                                    enum:
+                                    - Added
+                                    - Edited
+                                    - SecretEdited
+                                    - Removed
+                                    type: string
+                                  at:
+                                    description: Time of the edit. Absent if that is not known, and in the status of a machine.
+                                    format: date-time
+                                    type: string
+                                  by:
+                                    description: >-
+                                      User who has made the edit. Absent if that is not known, and in the status of a
+                                      machine.
+                                    maxLength: 256
+                                    type: string
+                                  id:
+                                    description: Hash of the object's state after the edit. It is the same for all machines.
+                                    format: int64
+                                    type: integer
+                                  kind:
+                                    description: Kind of the object.
+                                    enum:
+                                    - Cluster
+                                    - Machine
+                                    - Labels
+                                    - Patch
+                                    - Storage
+                                    - Other
+                                    type: string
+                                  name:
+                                    description: Name of the object.
+                                    maxLength: 253
+                                    type: string
+                                required:
+                                - action
+                                - id
+                                - kind
+                                - name
+                                type: object
+                              maxItems: 16
+                              type: array
+                            hasMoreEdits:
+                              description: Whether more objects were edited than are listed.
+                              type: boolean
+                            hasMoreSettings:
+                              description: Whether more settings change than are listed.
+                              type: boolean
+                            settings:
+                              description: The changed settings.
+                              items:
+                                description: A setting that a change sets or removes.
+                                properties:
+                                  path:
+                                    description: Path of the setting.
+                                    maxLength: 160
+                                    type: string
+                                  removed:
+                                    description: Whether the change removes the setting.
+                                    type: boolean
+                                  value:
+                                    description: New value. Absent if it may be secret, differs between machines, or is removed.
+                                    maxLength: 100
+                                    type: string
+                                required:
+                                - path
+                                type: object
+                              maxItems: 10
+                              type: array
+                          type: object
+                        failure:
+                          description: Where and how the change has failed.
+                          maxLength: 512
+                          type: string
+                        machines:
+                          description: >-
+                            Number of machines that the change concerns. A machine that is off counts when
+                            it is back.
+                          format: int32
+                          type: integer
+                        number:
+                          description: Number of the change in its cluster, starting at 1.
+                          format: int64
+                          type: integer
+                        outcome:
+                          description: "Pending: a machine has yet to get the change. Applied: all have got it. Failed: it has failed on a machine. Withdrawn: it has ended before any machine got it. Incomplete: it has ended after some had got it."
+                          enum:
+                          - Pending
+                          - Applied
+                          - Failed
+                          - Withdrawn
+                          - Incomplete
+                          type: string
+                        rebootIDs:
+                          description: "If the change needs a reboot: its IDs, as in status.machines[].change of a TalosOperation."
+                          items:
+                            maxLength: 64
+                            type: string
+                          maxItems: 8
+                          type: array
+                        seenAt:
+                          description: Time when Ichor first found that the change concerns a machine.
+                          format: date-time
+                          type: string
+                      required:
+                      - changedMachines
+                      - content
+                      - machines
+                      - number
+                      - outcome
+                      - seenAt
+                      type: object
+                    maxItems: 50
+                    type: array
+                  corrections:
+                    description: The last corrections of drift, oldest first.
+                    items:
+                      description: >-
+                        The declared configuration, sent again to a machine on which somebody else had
+                        changed it.
+                      properties:
+                        at:
+                          description: Time when the machine got the correction.
+                          format: date-time
+                          type: string
+                        content:
+                          description: The corrected settings.
+                          properties:
+                            edits:
+                              description: The edited objects. Drift has none.
+                              items:
+                                description: The edit of one object.
+                                properties:
+                                  action:
+                                    description: "Added or Removed: the object begins or ceases to apply to a machine. Edited: its spec has changed. SecretEdited: the Secret of a patch has."
+                                    enum:
+                                    - Added
+                                    - Edited
+                                    - SecretEdited
+                                    - Removed
+                                    type: string
+                                  at:
+                                    description: Time of the edit. Absent if that is not known, and in the status of a machine.
+                                    format: date-time
+                                    type: string
+                                  by:
+                                    description: >-
+                                      User who has made the edit. Absent if that is not known, and in the status of a
+                                      machine.
+                                    maxLength: 256
+                                    type: string
+                                  id:
+                                    description: Hash of the object's state after the edit. It is the same for all machines.
+                                    format: int64
+                                    type: integer
+                                  kind:
+                                    description: Kind of the object.
+                                    enum:
+                                    - Cluster
+                                    - Machine
+                                    - Labels
+                                    - Patch
+                                    - Storage
+                                    - Other
+                                    type: string
+                                  name:
+                                    description: Name of the object.
+                                    maxLength: 253
+                                    type: string
+                                required:
+                                - action
+                                - id
+                                - kind
+                                - name
+                                type: object
+                              maxItems: 16
+                              type: array
+                            hasMoreEdits:
+                              description: Whether more objects were edited than are listed.
+                              type: boolean
+                            hasMoreSettings:
+                              description: Whether more settings change than are listed.
+                              type: boolean
+                            settings:
+                              description: The changed settings.
+                              items:
+                                description: A setting that a change sets or removes.
+                                properties:
+                                  path:
+                                    description: Path of the setting.
+                                    maxLength: 160
+                                    type: string
+                                  removed:
+                                    description: Whether the change removes the setting.
+                                    type: boolean
+                                  value:
+                                    description: New value. Absent if it may be secret, differs between machines, or is removed.
+                                    maxLength: 100
+                                    type: string
+                                required:
+                                - path
+                                type: object
+                              maxItems: 10
+                              type: array
+                          type: object
+                        hostname:
+                          description: Hostname of the machine.
+                          maxLength: 253
+                          type: string
+                        machine:
+                          description: Name of the TalosMachine.
+                          maxLength: 253
+                          type: string
+                      required:
+                      - at
+                      - content
+                      - machine
+                      type: object
+                    maxItems: 50
+                    type: array
+                type: object
+                x-kubernetes-map-type: atomic
               kubernetesVersions:
                 description: Kubernetes versions of the machines.
                 items:

@@ -383,7 +383,9 @@ spec:
                 format: int32
                 type: integer
               appliedAt:
-                description: Time when a configuration was last applied.
+                description: >-
+                  Time when a configuration was last applied. A change that came with a reboot
+                  counts once the machine has stayed healthy with it.
                 format: date-time
                 type: string
               appliedHash:
@@ -838,6 +840,201 @@ spec:
                 required:
                 - since
                 - state
+                type: object
+              history:
+                description: When the machine got its last changes, for "ichor history".
+                properties:
+                  configHash:
+                    description: Hash of the configuration that was rendered from the sources.
+                    maxLength: 128
+                    type: string
+                  lastChange:
+                    description: The change that the machine has yet to get, or has got last.
+                    properties:
+                      content:
+                        description: The edited objects, and the settings that differed.
+                        properties:
+                          edits:
+                            description: The edited objects. Drift has none.
+                            items:
+                              description: The edit of one object.
+                              properties:
+                                action:
+                                  description: "Added or Removed: the object begins or ceases to apply to a machine. Edited: its spec has changed. SecretEdited: the Secret of a patch has."
+                                  enum:
+                                  - Added
+                                  - Edited
+                                  - SecretEdited
+                                  - Removed
+                                  type: string
+                                at:
+                                  description: Time of the edit. Absent if that is not known, and in the status of a machine.
+                                  format: date-time
+                                  type: string
+                                by:
+                                  description: >-
+                                    User who has made the edit. Absent if that is not known, and in the status of a
+                                    machine.
+                                  maxLength: 256
+                                  type: string
+                                id:
+                                  description: Hash of the object's state after the edit. It is the same for all machines.
+                                  format: int64
+                                  type: integer
+                                kind:
+                                  description: Kind of the object.
+                                  enum:
+                                  - Cluster
+                                  - Machine
+                                  - Labels
+                                  - Patch
+                                  - Storage
+                                  - Other
+                                  type: string
+                                name:
+                                  description: Name of the object.
+                                  maxLength: 253
+                                  type: string
+                              required:
+                              - action
+                              - id
+                              - kind
+                              - name
+                              type: object
+                            maxItems: 16
+                            type: array
+                          hasMoreEdits:
+                            description: Whether more objects were edited than are listed.
+                            type: boolean
+                          hasMoreSettings:
+                            description: Whether more settings change than are listed.
+                            type: boolean
+                          settings:
+                            description: The changed settings.
+                            items:
+                              description: A setting that a change sets or removes.
+                              properties:
+                                path:
+                                  description: Path of the setting.
+                                  maxLength: 160
+                                  type: string
+                                removed:
+                                  description: Whether the change removes the setting.
+                                  type: boolean
+                                value:
+                                  description: New value. Absent if it may be secret, differs between machines, or is removed.
+                                  maxLength: 100
+                                  type: string
+                              required:
+                              - path
+                              type: object
+                            maxItems: 10
+                            type: array
+                        type: object
+                      receivedAt:
+                        description: Time when the machine got the change. Absent until then.
+                        format: date-time
+                        type: string
+                      seenAt:
+                        description: Time when Ichor found the last edit, or the drift.
+                        format: date-time
+                        type: string
+                    required:
+                    - content
+                    - seenAt
+                    type: object
+                  receipts:
+                    description: When the machine got its last changes, oldest first.
+                    items:
+                      description: The arrival of a change on a machine.
+                      properties:
+                        at:
+                          description: Time when the machine got the change.
+                          format: date-time
+                          type: string
+                        edits:
+                          description: IDs of its edits, as in status.history.changes of the TalosCluster.
+                          items:
+                            format: int64
+                            type: integer
+                          maxItems: 16
+                          type: array
+                        failed:
+                          description: Whether the change has failed on the machine.
+                          type: boolean
+                      required:
+                      - at
+                      - edits
+                      type: object
+                    maxItems: 50
+                    type: array
+                  sources:
+                    description: >-
+                      What the machine's configuration was last rendered from. Ichor finds edits by
+                      comparing this list with the objects.
+                    items:
+                      description: The state of an object from which a configuration was rendered.
+                      properties:
+                        kind:
+                          description: Kind of the object.
+                          enum:
+                          - Cluster
+                          - Machine
+                          - Labels
+                          - Patch
+                          - Storage
+                          - Other
+                          type: string
+                        name:
+                          description: Name of the object.
+                          maxLength: 253
+                          type: string
+                        revision:
+                          description: Hash that changes with each edit of the object that may change a configuration.
+                          format: int64
+                          type: integer
+                        secretRevision:
+                          description: "For a patch in a Secret: hash of the Secret's resource version."
+                          format: int64
+                          type: integer
+                      required:
+                      - kind
+                      - name
+                      - revision
+                      type: object
+                    maxItems: 1024
+                    type: array
+                  versions:
+                    description: The last changes of the machine's versions, oldest first.
+                    items:
+                      description: An upgrade or a downgrade of a machine.
+                      properties:
+                        at:
+                          description: Time when Ichor first saw the new version.
+                          format: date-time
+                          type: string
+                        component:
+                          description: Talos or Kubelet.
+                          enum:
+                          - Talos
+                          - Kubelet
+                          type: string
+                        from:
+                          description: Version before.
+                          maxLength: 64
+                          type: string
+                        to:
+                          description: Version afterwards.
+                          maxLength: 64
+                          type: string
+                      required:
+                      - at
+                      - component
+                      - from
+                      - to
+                      type: object
+                    maxItems: 12
+                    type: array
                 type: object
               ignoresRoles:
                 description: >-

@@ -25,6 +25,7 @@ import { AddMachine } from "./views/AddMachine";
 import { Backups } from "./views/Backups";
 import { ClusterPage } from "./views/Cluster";
 import { FailedChanges } from "./views/FailedChanges";
+import { HistoryPage } from "./views/History";
 import { MachinePage } from "./views/Machine";
 import { Machines } from "./views/Machines";
 import { OperationPage } from "./views/Operation";
@@ -85,6 +86,7 @@ function Routes(): JSX.Element {
       <Route path="/" component={Home} />
       <Route path="/clusters" component={Overview} />
       <Route path="/clusters/:name">{({ name }) => <ClusterPage key={name} name={name} />}</Route>
+      <Route path="/clusters/:name/history">{({ name }) => <HistoryPage cluster={name} />}</Route>
       <Route path="/machines" component={Machines} />
       <Route path="/machines/:name/:tab?">{({ name, tab }) => <MachinePage key={name} name={name} tab={tab} />}</Route>
       <Route path="/add" component={AddMachine} />

@@ -12,6 +12,7 @@ mod delivery;
 mod earlier;
 mod gate;
 mod health;
+mod history;
 mod inside;
 mod installations;
 mod joining;

@@ -17,6 +17,7 @@ mod diff;
 mod discovery;
 mod figures;
 mod fleet;
+mod history;
 mod hold;
 mod idle;
 mod kinds;
@@ -62,6 +63,8 @@ enum Part {
     Rollout(rollout::Args),
     /// Reboot five machines into a patch beside an earlier release, and print the times.
     Reboots(reboots::Args),
+    /// List a full history beside kubectl, and print the times and the memory of the controller.
+    History(history::Args),
     /// Plan a wipe in a cluster with many volumes, and print the time and the memory.
     Volumes(volumes::Args),
     /// Open the web page with many machines, and print the time and the memory.
@@ -96,6 +99,7 @@ fn main() -> anyhow::Result<()> {
         Part::Compare => configurations::compare(),
         Part::Rollout(args) => tokio::runtime::Runtime::new()?.block_on(rollout::run(args)),
         Part::Reboots(args) => tokio::runtime::Runtime::new()?.block_on(reboots::run(args)),
+        Part::History(args) => tokio::runtime::Runtime::new()?.block_on(history::run(args)),
         Part::Volumes(args) => tokio::runtime::Runtime::new()?.block_on(volumes::run(args)),
         Part::Page(args) => tokio::runtime::Runtime::new()?.block_on(page::run(args)),
         Part::Backup(args) => tokio::runtime::Runtime::new()?.block_on(backup::run(args)),

@@ -64,7 +64,12 @@ pub async fn measure(world: &World, ichor: &Path) -> Result<Small> {
 }
 
 /// Runs a program as an administrator, and returns its milliseconds. It must end with `exit_code`.
-async fn time(world: &World, program: &Path, arguments: &[&str], exit_code: i32) -> Result<f64> {
+pub async fn time(
+    world: &World,
+    program: &Path,
+    arguments: &[&str],
+    exit_code: i32,
+) -> Result<f64> {
     let admin = world.plane.kubectl();
     let begin = Instant::now();
     let output = admin.exec(Command::new(program), arguments, "").await?;

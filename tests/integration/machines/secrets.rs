@@ -6,8 +6,8 @@ use ichor::actions::view::machine_view;
 use ichor_crds::conditions::machine::{
     APPLY_FAILED, CONVERGED, DRIFT_CORRECTED, DRY_RUN_FAILED, TALOS_WARNING,
 };
+use ichor_ground::Sentinels;
 use ichor_ground::controller::NAMESPACE;
-use ichor_ground::{Sentinels};
 use ichor_simulator::{Action, Fault};
 use serde_json::json;
 

@@ -4,6 +4,7 @@ import { Code, ConnectError, createClient, type Interceptor } from "@connectrpc/
 import { createConnectTransport } from "@connectrpc/connect-web";
 import { AccessService } from "./generated/ichor/v1alpha1/access_pb";
 import { BackupService } from "./generated/ichor/v1alpha1/backups_pb";
+import { HistoryService } from "./generated/ichor/v1alpha1/history_pb";
 import { InspectionService } from "./generated/ichor/v1alpha1/inspection_pb";
 import { MachineService } from "./generated/ichor/v1alpha1/machines_pb";
 import { ObjectService } from "./generated/ichor/v1alpha1/objects_pb";
@@ -14,6 +15,7 @@ import { SessionService } from "./generated/ichor/v1alpha1/session_pb";
 import { SettingsService } from "./generated/ichor/v1alpha1/settings_pb";
 import { VersionService } from "./generated/ichor/v1alpha1/versions_pb";
 
+export type { HistoryEntry, HistoryMachine } from "./generated/ichor/v1alpha1/history_pb";
 export * from "./generated/ichor/v1alpha1/inspection_pb";
 export * from "./generated/ichor/v1alpha1/objects_pb";
 export * from "./generated/ichor/v1alpha1/review_pb";
@@ -60,6 +62,7 @@ const transport = createConnectTransport({ baseUrl: "/", useBinaryFormat: true, 
 export const api = {
   access: createClient(AccessService, transport),
   backups: createClient(BackupService, transport),
+  history: createClient(HistoryService, transport),
   inspection: createClient(InspectionService, transport),
   machines: createClient(MachineService, transport),
   objects: createClient(ObjectService, transport),

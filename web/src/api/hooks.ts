@@ -4,48 +4,56 @@ import { useEffect, useEffectEvent, useState } from "react";
 import { api, errorMessage, type GetObjectResponse, type Machine } from "./client";
 import { useLive, type Kind } from "./live";
 
-const DETAILS_POLL_MS = 10_000;
+const POLL_MS = 10_000;
 
 /** Returns the approved machines of a cluster. */
 export function useMembers(cluster: string): Machine[] {
   return useLive().machines.filter((machine) => machine.cluster === cluster && machine.approval === "Approved");
 }
 
-interface DetailsResult {
-  details?: GetObjectResponse;
-  error?: string;
+/** Reads the details of an object, and keeps them up to date with `usePolled`. They include its Events, which only polling finds. */
+export function useDetails(kind: Kind, name: string, refreshKey?: unknown): { details?: GetObjectResponse; error?: string } {
+  const { response, error } = usePolled(
+    `${kind}/${name}`,
+    (signal) => api.objects.getObject({ object: { kind, name } }, { signal }),
+    refreshKey,
+  );
+  return { details: response, error };
 }
 
 /**
- * Reads the details of an object, and reads them again periodically and whenever `refreshKey`
- * changes. If a read fails, the previous details are returned together with the error.
+ * Calls `read` periodically, and whenever `key` or `refreshKey` changes. If a call fails, the previous
+ * response for the same `key` is returned together with the error.
  */
-export function useDetails(kind: Kind, name: string, refreshKey?: unknown): DetailsResult {
-  const [state, setState] = useState<DetailsResult & { name: string }>({ name });
+export function usePolled<T>(
+  key: string,
+  read: (signal: AbortSignal) => Promise<T>,
+  refreshKey?: unknown,
+): { response?: T; error?: string } {
+  const [state, setState] = useState<{ key: string; response?: T; error?: string }>({ key });
+  const onRead = useEffectEvent(read);
   useEffect(() => {
     const stop = new AbortController();
     const storeError = (error: unknown): void => {
       if (stop.signal.aborted) return;
       setState((previous) => {
-        const kept = previous.name === name ? previous : { name };
+        const kept = previous.key === key ? previous : { key };
         return { ...kept, error: errorMessage(error) };
       });
     };
-    const read = (): void => {
+    const poll = (): void => {
       if (document.hidden) return;
-      api.objects.getObject({ object: { kind, name } }, { signal: stop.signal }).then((details) => setState({ name, details }), storeError);
+      onRead(stop.signal).then((response) => setState({ key, response }), storeError);
     };
-    read();
-    // The details include Kubernetes Events. A new Event does not change `refreshKey`, so only
-    // polling finds it.
-    const timer = setInterval(read, DETAILS_POLL_MS);
-    document.addEventListener("visibilitychange", read, { signal: stop.signal });
+    poll();
+    const timer = setInterval(poll, POLL_MS);
+    document.addEventListener("visibilitychange", poll, { signal: stop.signal });
     return () => {
       stop.abort();
       clearInterval(timer);
     };
-  }, [kind, name, refreshKey]);
-  return state.name === name ? state : {};
+  }, [key, refreshKey]);
+  return state.key === key ? state : {};
 }
 
 /**

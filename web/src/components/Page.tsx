@@ -36,7 +36,11 @@ export function toneOf(state?: State): Tone {
   if (!state) return "inactive";
   const progressTone = TONES[state.progress];
   if (state.health === Health.GOOD && progressTone) return progressTone;
-  return TONES[state.health] ?? "inactive";
+  return toneOfHealth(state.health);
+}
+
+export function toneOfHealth(health: Health): Tone {
+  return TONES[health] ?? "inactive";
 }
 
 export function ToneIcon({ tone, size = 18 }: { tone: Tone; size?: number }): JSX.Element {

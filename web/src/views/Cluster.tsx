@@ -15,7 +15,8 @@ import { saveVersionsAction } from "../dialogs/versions";
 import { asSentence, isNewer, kubernetesVersionOf } from "../text";
 import { Access, Backups, Etcd, Extensions, extensionsAction, Schedule, Ups } from "./cluster/cards";
 import { MachinesCard } from "./cluster/MachinesCard";
-import { Agenda, History, UpgradeOffers } from "./cluster/work";
+import { Agenda, UpgradeOffers } from "./cluster/work";
+import { RecentHistory } from "./History";
 import { NoTasksNote, Tasks } from "./Tasks";
 
 /**
@@ -112,7 +113,7 @@ export function ClusterPage({ name }: { name: string }): JSX.Element {
       {cilium && <Note tone="inactive">Cilium: {asSentence(cilium.message)}</Note>}
       <div className="columns">
         {clusterDetails && <Agenda agenda={clusterDetails.agenda} />}
-        <History cluster={name} />
+        <RecentHistory cluster={name} />
       </div>
       <div className="columns">
         <Stack>

@@ -842,7 +842,7 @@ spec:
                 format: int32
                 type: integer
               fromVersion:
-                description: "For an upgrade: version before the operation."
+                description: "For an upgrade: version before the operation. If the machines ran several, the newest."
                 maxLength: 64
                 type: string
               knownStorageProblems:

@@ -53,7 +53,10 @@ fn change(change: &ClusterChange) -> Entry {
         ChangeOutcome::Withdrawn => ("Withdrawn", Level::Inactive, None),
         ChangeOutcome::Incomplete => ("Incomplete", Level::Inactive, Some(count)),
     };
-    let title = title(&change.content);
+    let mut title = title(&change.content);
+    if let Some(initial) = title.get_mut(..1) {
+        initial.make_ascii_uppercase();
+    }
     Entry {
         level,
         progress,
@@ -70,7 +73,7 @@ pub(super) fn change_id(change: &ClusterChange) -> String {
 }
 
 /// `patch inotify edited, patch kubelet removed, and more`
-pub(super) fn title(content: &ChangeContent) -> String {
+fn title(content: &ChangeContent) -> String {
     let mut edits: Vec<_> = content.edits.iter().map(edit).collect();
     edits.dedup();
     if edits.len() > EDITS_IN_TITLE {
@@ -78,6 +81,19 @@ pub(super) fn title(content: &ChangeContent) -> String {
         edits.push("and more".to_owned());
     }
     edits.join(", ")
+}
+
+/// `patch inotify edited: machine.sysctls.vm.swappiness: 10`
+pub(super) fn describe(content: &ChangeContent) -> String {
+    let title = if content.edits.is_empty() {
+        "drift corrected".to_owned()
+    } else {
+        title(content)
+    };
+    match first_setting(content) {
+        Some(setting) => format!("{title}: {setting}"),
+        None => title,
+    }
 }
 
 /// Returns the entry of a correction. It has no author, because Ichor cannot know who has changed
@@ -92,7 +108,7 @@ pub(super) fn correction(correction: DriftCorrection) -> Entry {
         from_version: None,
     };
     let id = id_of_machine("drift", &machine, time);
-    let title = format!("drift of {} corrected", machine.label());
+    let title = format!("Drift of {} corrected", machine.label());
     Entry {
         content: correction.content,
         machines: vec![machine],
@@ -118,10 +134,10 @@ pub(super) fn approvals(stored: Vec<ApprovalRecord>, machines: &[TalosMachine]) 
 /// Returns the entry of an approval. `machine` is its machine, if that was read and still exists.
 fn approval(approval: ApprovalRecord, machine: Option<&TalosMachine>) -> Entry {
     let time = approval.at.0;
-    let verb = if approval.adopted {
-        "adopted"
+    let (noun, outcome, state) = if approval.adopted {
+        ("Adoption", "Adopted", "adopted")
     } else {
-        "approved"
+        ("Approval", "Approved", "approved")
     };
     let joined_at = machine
         .and_then(|machine| machine.status.as_ref()?.joined_at.as_ref())
@@ -130,19 +146,14 @@ fn approval(approval: ApprovalRecord, machine: Option<&TalosMachine>) -> Entry {
         name: approval.machine,
         hostname: approval.hostname,
         time: Some(joined_at.map_or(time, |joined| joined.0)),
-        state: if joined_at.is_some() { "joined" } else { verb }.to_owned(),
+        state: if joined_at.is_some() { "joined" } else { state }.to_owned(),
         from_version: None,
     };
     let id = id_of_machine("approval", &machine, time);
     let role = approval
         .role
         .map_or_default(|role| format!(" as {}", role_name(role)));
-    let title = format!("{} {verb}{role}", machine.label());
-    let outcome = if approval.adopted {
-        "Adopted"
-    } else {
-        "Approved"
-    };
+    let title = format!("{noun} of {}{role}", machine.label());
     Entry {
         machines: vec![machine],
         ..Entry::new(Kind::Approval, id, time, title, outcome).by(Vec::from_iter(approval.by))
@@ -183,13 +194,7 @@ pub(in crate::actions::view) fn last_change_row(machine: &TalosMachine) -> Optio
     if let Some(change) = history::last_change(machine)
         && let Some(time) = &change.received_at
     {
-        let what = if change.is_drift() {
-            "drift corrected".to_owned()
-        } else {
-            title(&change.content)
-        };
-        let setting = first_setting(&change.content).map_or_default(|text| format!(": {text}"));
-        let text = format!("{}, {what}{setting}", minute(time.0));
+        let text = format!("{}, {}", minute(time.0), describe(&change.content));
         return Some(paragraph("changed", &text));
     }
     Some(row("changed", minute(machine.applied_at()?)))

@@ -47,9 +47,9 @@ pub struct Entry {
     /// The target of an upgrade.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub to_version: Option<String>,
-    /// The IDs of the changes that an operation has brought with its reboots.
+    /// The changes that an operation has brought with its reboots.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub changes: Vec<String>,
+    pub changes: Vec<Delivered>,
     /// The last resume of an operation, or the confirmation of a reclaim.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub decision: Option<Decision>,
@@ -70,6 +70,21 @@ pub enum Kind {
     Operation,
     /// A MachineReclaim.
     Reclaim,
+}
+
+/// A change that came with the reboots of an operation.
+#[derive(Clone, Debug, Serialize)]
+pub struct Delivered {
+    /// The ID of its entry.
+    pub id: String,
+    /// Its edits and its first setting.
+    pub description: String,
+}
+
+impl Delivered {
+    fn in_words(&self) -> String {
+        format!("{} ({})", self.id, self.description)
+    }
 }
 
 /// Who has let a request go on, and when.
@@ -163,7 +178,7 @@ impl Entry {
         }
     }
 
-    /// Returns what a list says after the title: the first setting, the decision, and the cause.
+    /// Returns what a list says after the title: the first setting or the reason for a reboot, the decision, and the cause.
     pub fn summary(&self) -> String {
         let decision = self.decision.as_ref().map(|decision| {
             format!(
@@ -173,7 +188,11 @@ impl Entry {
             )
         });
         let cause = self.cause.as_ref().map(|cause| format!("\"{cause}\""));
-        let parts = [first_setting(&self.content), decision, cause];
+        let reason = self
+            .changes
+            .last()
+            .map(|change| format!("for {}", change.in_words()));
+        let parts = [first_setting(&self.content), reason, decision, cause];
         Vec::from_iter(parts.into_iter().flatten()).join("; ")
     }
 
@@ -203,7 +222,7 @@ impl Entry {
             lines("cause", self.cause.iter().cloned()),
             lines("edits", edits),
             lines("settings", settings),
-            lines("delivers", self.changes.iter().cloned()),
+            lines("delivers", self.changes.iter().map(Delivered::in_words)),
             lines(self.decision_label(), decision),
         ];
         rows.retain(|row| row.values != Values::Separate(Vec::new()));

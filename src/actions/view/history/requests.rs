@@ -1,7 +1,7 @@
 //! The entries of operations and reclaims, which are their own history.
 
-use super::changes::{change_id, on_machine, sort_by_time, title};
-use super::entry::{Decision, Entry, Kind, OnMachine};
+use super::changes::{change_id, describe, on_machine, sort_by_time};
+use super::entry::{Decision, Delivered, Entry, Kind, OnMachine};
 use crate::actions::operation::{self, State, about, failure, machine_state, progress, word};
 use crate::actions::view::overview::{assess_operation, assess_reclaim};
 use ichor_core::OperationExt as _;
@@ -30,7 +30,7 @@ pub(super) fn operation(
     let status = operation.status.as_ref();
     let from_version = status.and_then(|status| status.from_version.clone());
     let to_version = Request::of(&operation.spec).version();
-    let mut text = match (&from_version, to_version) {
+    let title = match (&from_version, to_version) {
         (Some(from), Some(to)) => {
             format!(
                 "{} {from} → {to}",
@@ -40,9 +40,6 @@ pub(super) fn operation(
         (None, _) | (_, None) => operation::title(operation),
     };
     let delivered = delivered_changes(operation, changes);
-    if let Some(last) = delivered.last() {
-        text = format!("{text}, for {} ({})", change_id(last), title(&last.content));
-    }
     let progress = Some(progress(operation)).filter(|text| !text.is_empty());
     Some(Entry {
         level: assess_operation(operation).level,
@@ -52,9 +49,15 @@ pub(super) fn operation(
             .map(str::to_owned),
         from_version,
         to_version: to_version.map(str::to_owned),
-        changes: delivered.into_iter().map(change_id).collect(),
+        changes: delivered
+            .into_iter()
+            .map(|change| Delivered {
+                id: change_id(change),
+                description: describe(&change.content),
+            })
+            .collect(),
         machines: machines_of_operation(operation, machines),
-        ..request(Kind::Operation, operation, text, word(operation))?
+        ..request(Kind::Operation, operation, title, word(operation))?
     })
 }
 

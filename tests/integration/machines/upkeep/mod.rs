@@ -11,6 +11,7 @@ mod follow;
 mod gate;
 mod gone;
 mod health;
+mod history;
 mod late;
 mod mistakes;
 mod pending;

@@ -1,4 +1,4 @@
-// The parts of a cluster's page that show available upgrades, upcoming work and past operations.
+// The parts of a cluster's page that show available upgrades and upcoming work.
 
 import { Text } from "@mantine/core";
 import type { JSX, ReactNode } from "react";
@@ -6,15 +6,13 @@ import { Health, type Appointment, type Cluster, type Operation } from "../../ap
 import { useNow } from "../../api/hooks";
 import { useLive } from "../../api/live";
 import { Action } from "../../components/Action";
-import { Ago } from "../../components/Details";
-import { Dimmed, Row, Section, Status, TextLink, toneOf } from "../../components/Page";
-import { isOpen, isRunning, newestFirst } from "../../components/progress";
+import { Dimmed, Row, Section, TextLink } from "../../components/Page";
+import { isOpen, isRunning } from "../../components/progress";
 import { upgradeAction } from "../../dialogs/operations";
 import { useTalosReleases } from "../../dialogs/versions";
 import { asSentence, formatDuration, isNewer, requesterOf, titleOf } from "../../text";
 import { ContinueButton } from "../Operation";
 
-const HISTORY_SHOWN = 5;
 /** The kinds from which the agenda is built. */
 const AGENDA_KINDS = ["TalosOperation", "TalosEtcdBackup"];
 const FORBIDDEN_NOTE = "It is not known, because you may not read all objects.";
@@ -95,37 +93,4 @@ function isQueued(operation: Operation): boolean {
 function describeTiming({ time, whenText }: Appointment, operation: Operation | undefined, now: number): string {
   if (time) return `${whenText}, in ${formatDuration(Date.parse(time) - now)}`;
   return asSentence(operation?.state?.message || whenText);
-}
-
-/** Lists a cluster's most recent finished operations. */
-export function History({ cluster }: { cluster: string }): ReactNode {
-  const { operations, machines, forbidden } = useLive();
-  const ended = newestFirst(operations.filter((operation) => operation.cluster === cluster && !isOpen(operation)));
-  if (ended.length === 0 && !forbidden.includes("TalosOperation")) return null;
-  const showAllLink = (
-    <Text size="sm">
-      <TextLink href={`/operations?cluster=${cluster}`}>Show all</TextLink>
-    </Text>
-  );
-  return (
-    <Section title="History" side={ended.length > HISTORY_SHOWN && showAllLink}>
-      <div className="rows">
-        {ended.slice(0, HISTORY_SHOWN).map((operation) => (
-          <Row
-            key={operation.name}
-            tone={toneOf(operation.state)}
-            title={<TextLink href={`/operations/${operation.name}`}>{titleOf(operation, machines)}</TextLink>}
-            about={
-              <>
-                By {requesterOf(operation)}, <Ago time={operation.endTime || operation.createTime} />
-              </>
-            }
-          >
-            {operation.state?.health !== Health.GOOD && <Status state={operation.state} />}
-          </Row>
-        ))}
-        {ended.length === 0 && <Dimmed>{FORBIDDEN_NOTE}</Dimmed>}
-      </div>
-    </Section>
-  );
 }

@@ -1,0 +1,141 @@
+//! Tests that `ichor history` says what has changed, who did it, and when a machine got it.
+
+use super::reasons::{create, objects, start};
+use super::{has, registered_in, set_spec, sysctl};
+use crate::cli::terminal::{check_order, check_output, run};
+use crate::common;
+use crate::machines::INTERVALS;
+use anyhow::{Context as _, Result, ensure};
+use ichor_crds::CHANGE_CAUSE;
+use ichor_crds::conditions::machine::CONVERGED;
+use ichor_ground::controller::NAMESPACE;
+use ichor_ground::world::operator;
+use ichor_ground::{Controller, Kubectl, World, ensure_eq, eventually};
+use serde_json::{Value, json};
+
+const WORKER: &str = "past-worker";
+
+/// Waits until the newest entry of the history has this title and outcome, and returns it.
+async fn newest(user: &Kubectl, title: &str, outcome: &str) -> Result<Value> {
+    eventually(title, async || {
+        let listed = run(user, &["history", "-o", "json"], "").await?;
+        let history: Value = serde_json::from_str(&listed.out)?;
+        let entry = &history["entries"][0];
+        ensure!(
+            entry["title"] == title && entry["outcome"] == outcome,
+            "{history:#}"
+        );
+        Ok(Some(entry.clone()))
+    })
+    .await
+}
+
+#[tokio::test]
+async fn the_history_outlives_the_events_and_the_controller() -> Result<()> {
+    let (plane, options) = World::exclusive(common::ichor()).await?;
+    let options = options.with_all(INTERVALS);
+    let mut controller = Controller::start(&plane, &options).await?;
+    let hosts = ["past-cp", WORKER];
+    let cluster = start(&plane, hosts.into_iter(), registered_in(&plane)?).await?;
+    let admin = plane.kubectl();
+    create(&admin, objects(&cluster)?, cluster.fleet.nodes()).await?;
+    for node in cluster.fleet.nodes() {
+        cluster.gets_reason(node, CONVERGED).await?;
+    }
+    let (alice, bob) = (
+        operator(&plane, "alice").await?,
+        operator(&plane, "bob").await?,
+    );
+    // The upgrade drains the machines. A cluster whose API responds from the start gets no Bootstrap.
+    let accept = json!([{"setting": "endpoint", "value": plane.url()}]);
+    let endpoint = json!({"endpoint": plane.url(), "accept": accept});
+    set_spec(&admin, "taloscluster", cluster.name, &endpoint).await?;
+    newest(&alice, "Cluster spec edited", "Applied").await?;
+    let patch = |text: &str, cause: Option<&str>| {
+        let patch = json!({
+            "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosConfigPatch",
+            "metadata": {"name": "tuning", "namespace": NAMESPACE, "annotations": {CHANGE_CAUSE: cause.unwrap_or_default()}},
+            "spec": {"clusterRef": {"name": cluster.name}, "patch": text},
+        });
+        patch.to_string()
+    };
+
+    let good = sysctl("vm.good");
+    alice.apply(&patch(&good, Some("ticket 7"))).await?;
+    let added = newest(&alice, "Patch tuning added", "Applied").await?;
+    ensure_eq!(added["users"], json!(["alice"]));
+    ensure_eq!(added["machines"][0]["hostname"], WORKER);
+    ensure_eq!(added["machines"][1]["hostname"], "past-cp");
+
+    let unusable = "{apiVersion: v1alpha1, kind: KubeletConfig, config: {maxPods: hunter7}}";
+    bob.apply(&patch(&format!("{good}\n---\n{unusable}"), None))
+        .await?;
+    let failed = newest(&bob, "Patch tuning edited", "Failed").await?;
+    ensure_eq!(failed["users"], json!(["bob"]));
+    alice.apply(&patch(&good, None)).await?;
+    newest(&alice, "Patch tuning edited", "Applied").await?;
+
+    let worker = cluster.fleet.node(WORKER)?;
+    cluster.gets_reason(&worker, CONVERGED).await?;
+    let config = worker.config().context("a configuration")?;
+    worker.edit_config(&config.replace("vm.good", "vm.drift"))?;
+    newest(&alice, "Drift of past-worker corrected", "Applied").await?;
+    ensure!(!has(&worker, "vm.drift")?, "the drift remains");
+
+    let before = worker.talos_version();
+    let upgrade = json!({
+        "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosOperation",
+        "metadata": {"name": "past-upgrade", "namespace": NAMESPACE},
+        "spec": {"clusterRef": {"name": cluster.name}, "kind": "talosUpgrade", "talosUpgrade": {"version": "v1.14.9"}},
+    });
+    bob.create(&upgrade).await?;
+    let title = format!("Talos upgrade {before} → v1.14.9");
+    newest(&bob, &title, "Completed").await?;
+
+    controller.kill_with_lease(&plane).await?;
+    admin
+        .run(&["delete", "events", "--all", "-n", NAMESPACE])
+        .await?;
+    let _controller = Controller::start(&plane, &options).await?;
+    alice
+        .run(&["delete", "talosconfigpatch", "tuning", "-n", NAMESPACE])
+        .await?;
+    let removed = newest(&alice, "Patch tuning removed", "Applied").await?;
+    ensure_eq!(removed["users"], json!([]));
+
+    let listed = run(&bob, &["history", "--machine", WORKER], "").await?;
+    let upgraded = format!("done, from {before} {title}");
+    check_order(
+        &listed,
+        &[
+            "applied Patch tuning removed: machine.sysctls.vm.good removed",
+            "past-upgrade",
+            "bob",
+            &upgraded,
+            "corrected Drift of past-worker corrected",
+            "alice",
+            "applied Patch tuning edited",
+            "bob",
+            "failed Patch tuning edited: KubeletConfig: config.maxPods",
+            "alice",
+            "applied Patch tuning added: machine.sysctls.vm.good: 1; \"ticket 7\"",
+            "Approval of past-worker as worker",
+        ],
+    )?;
+    let id = failed["id"].as_str().context("an ID")?;
+    let shown = run(&bob, &["history", "--show", id], "").await?;
+    check_order(&shown, &["edited by bob", "on past-worker", "UTC failed"])?;
+    let statuses = [
+        "get",
+        "talosclusters,talosmachines",
+        "-n",
+        NAMESPACE,
+        "-o=json",
+    ];
+    ensure!(
+        !admin.run(&statuses).await?.contains("hunter"),
+        "a value that may be secret is stored"
+    );
+    let unknown = run(&bob, &["history", "--show", "change-99"], "").await?;
+    check_output(&unknown, 1, &["has no entry change-99", "ichor history"])
+}
