@@ -9,7 +9,6 @@ use anyhow::{Context as _, Result, ensure};
 use ichor_crds::CHANGE_CAUSE;
 use ichor_crds::conditions::machine::CONVERGED;
 use ichor_ground::controller::NAMESPACE;
-use ichor_ground::world::operator;
 use ichor_ground::{Controller, Kubectl, World, ensure_eq, eventually};
 use serde_json::{Value, json};
 
@@ -42,10 +41,8 @@ async fn the_history_outlives_the_events_and_the_controller() -> Result<()> {
     for node in cluster.fleet.nodes() {
         cluster.gets_reason(node, CONVERGED).await?;
     }
-    let (alice, bob) = (
-        operator(&plane, "alice").await?,
-        operator(&plane, "bob").await?,
-    );
+    let alice = plane.kubectl_as("alice", &["system:masters"])?;
+    let bob = plane.kubectl_as("bob", &["system:masters"])?;
     // The upgrade drains the machines. A cluster whose API responds from the start gets no Bootstrap.
     let accept = json!([{"setting": "endpoint", "value": plane.url()}]);
     let endpoint = json!({"endpoint": plane.url(), "accept": accept});
