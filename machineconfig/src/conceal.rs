@@ -38,6 +38,11 @@ impl Concealed {
     /// The text that replaces a hidden value. It is the same for all values.
     pub const HIDDEN: &str = HIDDEN;
 
+    /// Whether a text in a difference stands for a hidden value, with or without its digest.
+    pub fn is_placeholder(text: &str) -> bool {
+        text == HIDDEN || text.starts_with("(hidden ")
+    }
+
     /// Collects the values of patches.
     pub fn of<'a>(patches: impl IntoIterator<Item = &'a Patch>) -> Self {
         let mut concealed = Self::default();

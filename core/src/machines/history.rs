@@ -217,7 +217,7 @@ fn setting(difference: &Difference) -> ChangedSetting {
         value: difference
             .rendered
             .as_deref()
-            .filter(|value| *value != Concealed::HIDDEN)
+            .filter(|value| !Concealed::is_placeholder(value))
             .map(|value| bounded(value, ChangedSetting::VALUE_MAX)),
         removed: difference.rendered.is_none(),
     }
