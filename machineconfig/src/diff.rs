@@ -1,5 +1,6 @@
 //! Lists the differences between two configurations.
 
+mod mask;
 mod named;
 
 use crate::conceal::{Concealed, HIDDEN};
@@ -356,6 +357,21 @@ impl Place {
         self.ty.is_none() && !self.path.is_empty()
     }
 
+    /// Whether a value here may be shown.
+    fn shows(&self, value: &Value, concealed: &Concealed) -> bool {
+        let is_known = !self.is_credential
+            && (self.is_hashed(value, concealed) || concealed.is_revealed(value));
+        let is_plain = !(value.is_string() || has_parts(value));
+        let is_public = !self.is_opaque() && (self.shown || is_known || is_plain);
+        let is_private = concealed.is_preview && self.is_private(value);
+        is_public && !is_private && !concealed.contains(&text(value))
+    }
+
+    /// Whether a value here is only input for a digest.
+    fn is_hashed(&self, value: &Value, concealed: &Concealed) -> bool {
+        concealed.is_for_digest && value.is_string() && self.hidden_path.is_none()
+    }
+
     /// Whether a preview hides a value here, even if the field is harmless. The `key` of a taint is a name.
     fn is_private(&self, value: &Value) -> bool {
         let is_credential =
@@ -441,15 +457,9 @@ impl<'a> Comparison<'a> {
 
     /// Returns the text of a value, unless it is hidden.
     fn shown(&self, value: &Value, place: &Place) -> Option<String> {
-        let concealed = self.concealed;
-        let is_hashed = concealed.is_for_digest && value.is_string() && place.hidden_path.is_none();
-        let is_known = !place.is_credential && (is_hashed || concealed.is_revealed(value));
-        let is_plain = !(value.is_string() || has_parts(value));
-        let is_public = !place.is_opaque() && (place.shown || is_known || is_plain);
-        let is_private = concealed.is_preview && place.is_private(value);
-        if !is_public || is_private || concealed.contains(&text(value)) {
+        if !place.shows(value, self.concealed) {
             None
-        } else if is_hashed {
+        } else if place.is_hashed(value, self.concealed) {
             Some(text(value).into_owned())
         } else {
             // A machine can have any text in its configuration.

@@ -13,7 +13,6 @@ mod overrides;
 mod patch;
 mod placement;
 mod preview;
-mod redact;
 mod render;
 mod running;
 mod secret;

@@ -1,13 +1,14 @@
 //! Renders the configuration of a machine, and compares it with the one that the machine runs.
 
 use super::error::ConfigError;
-use super::redact;
+use crate::runtime::encode;
 use ichor_core::config::assessment;
 use ichor_core::config::configuration::{ConfigurationError, Objects};
 use ichor_core::config::encryption::COMPLETE_BUNDLE;
 use ichor_core::config::patch_text::concealed_from_reader;
 use ichor_core::last_change::LastChange;
 use ichor_machineconfig::{Config, Difference, Issuers, Secrets};
+use serde_saphyr::SerializerOptions;
 
 /// Renders the configuration of a machine. `current` is the one that it runs, if it was read. Without `secrets`, placeholders take their
 /// place. Like the controller, it keeps settings that Ichor does not know [keep-unknown-documents].
@@ -44,15 +45,22 @@ fn render_known(
     Ok(config?)
 }
 
-/// Writes a rendered configuration as YAML without the secrets of the cluster. The texts of patches are hidden as well, because they may
-/// contain passwords [never-show-secrets].
+/// Writes a rendered configuration as YAML without the values that [`compare`] hides [never-show-secrets]. The values of inline patches
+/// are shown, so the result is only for the user who has read `objects`.
 pub fn redacted(
     config: &Config,
     objects: &Objects,
     current: Option<&Config>,
 ) -> Result<String, ConfigError> {
     let public = public(objects, current)?;
-    Ok(redact::write(config, &public, &objects.concealed()))
+    let concealed = concealed_from_reader(objects.patches.iter().map(|patch| &patch.spec));
+    let texts: Vec<_> = concealed
+        .mask_documents(config, &public)
+        .iter()
+        // Serializing plain values into memory cannot fail.
+        .map(|document| encode::yaml(document, SerializerOptions::default()).unwrap_or_default())
+        .collect();
+    Ok(texts.join("---\n"))
 }
 
 /// Lists the differences between the configuration that a machine runs and the rendered one. Without `secrets`, those of the machine

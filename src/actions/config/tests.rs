@@ -52,7 +52,7 @@ fn texts(value: &Value) -> Vec<&str> {
 }
 
 #[test]
-fn secrets_and_texts_of_patches_are_hidden() {
+fn a_render_hides_what_a_diff_hides() {
     let bundle = Bundle::generate().expect("a bundle");
     let known = serde_json::to_value(&bundle).expect("JSON");
     let known = texts(&known);
@@ -60,8 +60,12 @@ fn secrets_and_texts_of_patches_are_hidden() {
     for contract in CONTRACTS {
         for role in ROLES {
             let mut objects = objects(contract, role);
-            let patch = "machine: {env: {PASSWORD: hunter2}}\n---\n{apiVersion: v1alpha1, kind: StaticHostConfig, name: 10.5.0.9, hostnames: [hunter3]}";
+            let patch = "machine: {env: {PASSWORD: hunter2}, sysctls: {vm.inline: seventeen, vm.url: 'https://u:hunter3@a.example'}}\n---\n{apiVersion: v1alpha1, kind: StaticHostConfig, name: 10.5.0.9, hostnames: [nas]}";
             objects.set_patch(patch_of(patch));
+            let mut from_secret = patch_of("machine: {sysctls: {vm.secret: hunter4}}");
+            from_secret.metadata.name = Some("from-secret".to_owned());
+            from_secret.spec.secret_ref = Some(ichor_crds::PatchSecretRef::new("from-secret"));
+            objects.set_patch(from_secret);
             let config = render(&objects, None, Some(&secrets(&bundle))).expect("rendered");
             assert!(config.to_yaml().contains("hunter2"), "{contract} {role}");
             let shown = redacted(&config, &objects, None).expect("redacted");
@@ -70,7 +74,14 @@ fn secrets_and_texts_of_patches_are_hidden() {
             for secret in known.iter().chain(&["PRIVATEKEY", "hunter"]) {
                 assert!(!shown.contains(secret), "{contract} {role}: {shown}");
             }
-            let public = ["https://10.5.0.2:6443", "node-7", ":v1.36.1"];
+            let public = [
+                "https://10.5.0.2:6443",
+                "node-7",
+                ":v1.36.1",
+                "clusterName:prod",
+                "vm.inline:seventeen",
+                "-nas",
+            ];
             let structure = ["PASSWORD:", "kind:StaticHostConfig", "10.5.0.9"];
             for text in public.iter().chain(&structure) {
                 assert!(shown.contains(text), "{contract} {role} {text}: {shown}");

@@ -17,7 +17,7 @@ use std::path::{Path, PathBuf};
 pub enum ConfigCommand {
     /// Print the configuration that Ichor renders for a machine.
     #[command(after_long_help = "Examples:
-  # Secrets and strings from patches are hidden
+  # Hides the values that a diff hides
   ichor config render worker-7
 
   # With a patch that is not stored yet
@@ -218,7 +218,7 @@ pub struct RenderArgs {
     /// Format of the output.
     #[arg(short, long, value_enum, default_value_t)]
     pub output: Format,
-    /// Also print secrets and strings from patches. You must be allowed to get the secrets bundle of the cluster.
+    /// Also print the hidden values. You must be allowed to get the secrets bundle of the cluster.
     #[arg(long, conflicts_with = "talosconfig")]
     pub show_secrets: bool,
     /// Write this file, which only you can read, instead of printing. An existing file is overwritten only if it holds a machine configuration.
