@@ -76,6 +76,7 @@ impl<'a> Commit<'a> {
                 &self.old.cluster.spec,
                 machine,
                 &self.new.cluster.spec,
+                self.old.in_sync.contains(&machine.name_any()),
             ),
             ..Change::default()
         };

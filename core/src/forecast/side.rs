@@ -28,6 +28,9 @@ pub struct Side {
     /// The names of the machines whose file was deleted, but whose TalosMachine stays in the
     /// cluster.
     pub unlisted: BTreeSet<String>,
+    /// The names of the machines whose stored status says that they run these objects. Files have
+    /// no status.
+    pub in_sync: BTreeSet<String>,
     /// The number of patches and storages.
     pub declared: Count,
 }

@@ -54,12 +54,14 @@ pub(super) fn by_cluster_edits(
     unknown
 }
 
-/// Describes the edits that may release waiting work on one machine.
+/// Describes the edits that may release waiting work on one machine. A machine that `is_in_sync`
+/// has no drift to correct.
 pub(super) fn by_machine_edits(
     old: &TalosMachine,
     old_cluster: &TalosClusterSpec,
     new: &TalosMachine,
     new_cluster: &TalosClusterSpec,
+    is_in_sync: bool,
 ) -> Vec<String> {
     let stops_holding = |holds: fn(&TalosMachine, &TalosClusterSpec) -> bool| {
         holds(old, old_cluster) && !holds(new, new_cluster)
@@ -71,9 +73,11 @@ pub(super) fn by_machine_edits(
         ),
         (
             "driftPolicy",
-            stops_holding(|machine, cluster| {
-                machine.spec.drift_policy.or(cluster.drift_policy) == Some(DriftPolicy::WarnOnly)
-            }),
+            !is_in_sync
+                && stops_holding(|machine, cluster| {
+                    machine.spec.drift_policy.or(cluster.drift_policy)
+                        == Some(DriftPolicy::WarnOnly)
+                }),
         ),
         (
             "upgradeHold",

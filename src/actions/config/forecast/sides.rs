@@ -9,10 +9,12 @@ use super::state::{CLUSTER, MACHINE, Objects, PATCH, STORAGE, State, cluster_of,
 use crate::actions::api::bundle::merge_string_data;
 use crate::actions::api::object::of_kind;
 use anyhow::{Context as _, Result, ensure};
+use ichor_core::HasConditions as _;
 use ichor_core::common::applied::is_applied;
 use ichor_core::common::text::{hash, listed};
 use ichor_core::forecast::{Side, forecast, running_status};
 use ichor_core::git::pruned::{Count, Folder};
+use ichor_crds::conditions::{READY, machine::CONVERGED};
 use ichor_crds::{BUNDLE_KEY, TalosCluster, TalosMachine};
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt as _;
@@ -57,6 +59,13 @@ pub(super) fn compare(
         let mut after = collect_side(new_cluster, applied, |object| {
             is_from_git(object) || new.objects.contains_key(&key(object))
         })?;
+        if old.is_stored {
+            let in_sync = before
+                .machines
+                .iter()
+                .filter(|machine| is_converged(machine));
+            before.in_sync = in_sync.map(TalosMachine::name_any).collect();
+        }
         assume_running(&mut before, &mut after);
         if !old.is_stored {
             let machines = after.machines.iter().map(TalosMachine::name_any);
@@ -121,6 +130,7 @@ fn collect_side(
         storages: of_kind(cluster_objects.clone(), STORAGE)?,
         sealed: BTreeMap::new(),
         unlisted: BTreeSet::new(),
+        in_sync: BTreeSet::new(),
         declared: Count {
             all: patches_and_storages.clone().count(),
             applied: patches_and_storages
@@ -133,6 +143,12 @@ fn collect_side(
             ..Count::default()
         },
     })
+}
+
+/// Whether the controller has found that a machine runs its rendered configuration.
+fn is_converged(machine: &TalosMachine) -> bool {
+    let ready = machine.condition(READY);
+    ready.is_some_and(|ready| ready.reason == CONVERGED)
 }
 
 fn was_applied(object: &Value) -> bool {

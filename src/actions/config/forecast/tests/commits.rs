@@ -286,3 +286,32 @@ fn only_a_whole_folder_lacks_stored_objects() {
         );
     }
 }
+
+#[test]
+fn the_end_of_warn_only_may_change_only_machines_that_are_not_in_sync() {
+    let new = Files::prod();
+    let mut old = new.clone();
+    old.spec("prod")["driftPolicy"] = json!("warnOnly");
+    for (reason, may_change) in [("Converged", false), ("NodeDrifted", true)] {
+        let ready = json!({"type": "Ready", "status": if may_change { "False" } else { "True" }, "reason": reason, "message": "", "lastTransitionTime": "2026-12-01T00:00:00Z"});
+        let is_old = std::cell::Cell::new(true);
+        let read = |sources: &[Source], schemas: &mut Schemas, namespace: &str| {
+            let mut state = State::of_files(sources, schemas, namespace)?;
+            state.is_stored = is_old.replace(false);
+            for object in state.objects.values_mut() {
+                if state.is_stored && object["kind"] == "TalosMachine" {
+                    object["status"] = json!({"conditions": [ready]});
+                }
+            }
+            Ok(state)
+        };
+        let report = compare_with(read, &old.sources(), &new.sources()).expect("a report");
+        assert_eq!(report.differs(), may_change, "{}", text(&report));
+    }
+    // Files do not say whether a machine has drifted.
+    assert!(
+        compare(&old.sources(), &new.sources())
+            .expect("a report")
+            .differs()
+    );
+}
