@@ -7,6 +7,7 @@ use crate::actions::config::{patch_secret, read_bundle, remove_copies};
 use crate::actions::files::git_folder::GitFolder;
 use crate::actions::text::rows::{Row, paragraph, row, visible};
 use anyhow::{Context as _, Result, ensure};
+use ichor_core::MachineExt as _;
 use ichor_core::config::patch_text::contract_of;
 use ichor_core::config::rotation;
 use ichor_core::git::fields;
@@ -59,11 +60,13 @@ pub async fn for_git(client: &Client, cluster: &TalosCluster) -> Result<GitFolde
         hosts: BTreeMap::new(),
     };
     let mut secret_names = BTreeSet::new();
+    let mut declared = Declared::list(client, &namespace, &name).await?;
+    declared.sort_by_cached_key(machine_position);
     for Declared {
         resource,
         mut object,
         ..
-    } in Declared::list(client, &namespace, &name).await?
+    } in declared
     {
         if resource.kind == "TalosMachine" {
             let machine = object::parsed::<TalosMachine>(&object)
@@ -94,6 +97,16 @@ pub async fn for_git(client: &Client, cluster: &TalosCluster) -> Result<GitFolde
         folder.secrets.extend(moved);
     }
     Ok(folder)
+}
+
+/// Returns the key that sorts machines as `ichor adopt` does: the control planes first, and then by
+/// host name. All other objects get `None`, so they keep their order.
+fn machine_position(declared: &Declared) -> Option<(bool, String)> {
+    if declared.resource.kind != "TalosMachine" {
+        return None;
+    }
+    let machine = object::parsed::<TalosMachine>(&declared.object)?;
+    Some((!machine.is_control_plane(), machine.label()))
 }
 
 /// Replaces the text of a patch with a `secretRef` if it has a credential, and returns the Secret.
@@ -195,4 +208,33 @@ pub async fn outside_git(client: &Client, cluster: &TalosCluster) -> Vec<Row> {
         ));
     }
     rows
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use kube::api::ApiResource;
+
+    #[test]
+    fn machines_are_sorted_by_role_and_host_name_and_not_by_uuid() {
+        let mut machines = [
+            ("1", "worker", "b"),
+            ("2", "worker", "a"),
+            ("3", "controlplane", "z"),
+        ]
+        .map(|(uuid, role, node)| {
+            let object = json!({
+                "metadata": {"name": uuid}, "status": {"nodeName": node},
+                "spec": {"approval": "Approved", "role": role, "identity": {"uuid": uuid}},
+            });
+            Declared {
+                resource: ApiResource::erase::<TalosMachine>(&()),
+                object: serde_json::from_value(object).expect("an object"),
+                text: String::new(),
+            }
+        });
+        machines.sort_by_cached_key(machine_position);
+        let uuids = machines.map(|machine| machine.object.name_any());
+        assert_eq!(uuids, ["3", "2", "1"]);
+    }
 }
