@@ -27,6 +27,8 @@ use serde::{Deserialize, Serialize};
     validation = Rule::new(format!("!has(self.status) || !has(self.status.talosVersions) || size(self.status.talosVersions) == 0 || ({})", crate::rules::same_of_spec("network")))
         .message("the networks of a cluster with machines cannot change; leave it with ichor cluster leave, edit the machines with talosctl, and adopt it again")
         .field_path(".spec.network"),
+    printcolumn(name = "Health", type_ = "string", json_path = ".status.summary.health"),
+    printcolumn(name = "State", type_ = "string", json_path = ".status.summary.state"),
     printcolumn(name = "Endpoint", type_ = "string", json_path = ".spec.endpoint"),
     printcolumn(name = "Talos", type_ = "string", json_path = ".spec.talosVersion"),
     printcolumn(
@@ -368,6 +370,9 @@ pub struct TalosClusterStatus {
     /// Number of approved machines that are ready.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ready_machines: Option<i32>,
+    /// Health and state in the words of ichor cluster list. The words are for people, and may change between releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub summary: Option<Box<ClusterSummary>>,
     /// Number of healthy machines out of all approved machines, such as 2/3.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 32))]
@@ -457,6 +462,22 @@ pub struct TalosClusterStatus {
     #[schemars(length(max = 16))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
+}
+
+/// The state of a cluster in a few words.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+pub struct ClusterSummary {
+    /// Health, such as "healthy" or "2 of 3 healthy".
+    #[schemars(length(max = ClusterSummary::TEXT_MAX))]
+    pub health: String,
+    /// State, such as "up to date" or "change failed".
+    #[schemars(length(max = ClusterSummary::TEXT_MAX))]
+    pub state: String,
+}
+
+impl ClusterSummary {
+    /// Maximum length of each field.
+    pub const TEXT_MAX: usize = 256;
 }
 
 /// A virtual IP address that Talos moves between control planes.

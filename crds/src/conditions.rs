@@ -326,6 +326,8 @@ pub mod health {
     pub const UNREACHABLE: &str = "Unreachable";
     /// The machine does not run as part of its cluster.
     pub const NOT_RUNNING: &str = "NotRunning";
+    /// An operation has the machine down. The machine was healthy at its last reading.
+    pub const DOWN_FOR_OPERATION: &str = "DownForOperation";
     /// The cluster has no approved machine, or one that has not been read.
     pub const NOT_KNOWN: &str = "NotKnown";
 }

@@ -54,8 +54,9 @@ pub use backup::{
 };
 pub use cidr::{Cidr, CidrError};
 pub use cluster::{
-    AccessMode, BootstrapRecord, ControlPlaneSettings, Discovery, DrainSettings, DriftPolicy,
-    EndpointVip, Network, RebootPolicy, TalosCluster, TalosClusterSpec, TalosClusterStatus,
+    AccessMode, BootstrapRecord, ClusterSummary, ControlPlaneSettings, Discovery, DrainSettings,
+    DriftPolicy, EndpointVip, Network, RebootPolicy, TalosCluster, TalosClusterSpec,
+    TalosClusterStatus,
 };
 pub(crate) use cni::CniHandoverStatus;
 pub use cni::{CiliumSettings, CniHandover, CniHandoverPhase, CniProvider, CniSettings};

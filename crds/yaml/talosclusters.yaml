@@ -15,6 +15,12 @@ spec:
   scope: Namespaced
   versions:
   - additionalPrinterColumns:
+    - jsonPath: .status.summary.health
+      name: Health
+      type: string
+    - jsonPath: .status.summary.state
+      name: State
+      type: string
     - jsonPath: .spec.endpoint
       name: Endpoint
       type: string
@@ -1065,6 +1071,23 @@ spec:
                 description: Talos versions that the machines run, separated by commas.
                 maxLength: 1040
                 type: string
+              summary:
+                description: >-
+                  Health and state in the words of ichor cluster list. The words are for people,
+                  and may change between releases.
+                properties:
+                  health:
+                    description: Health, such as "healthy" or "2 of 3 healthy".
+                    maxLength: 256
+                    type: string
+                  state:
+                    description: State, such as "up to date" or "change failed".
+                    maxLength: 256
+                    type: string
+                required:
+                - health
+                - state
+                type: object
               talosVersions:
                 description: Talos versions of the machines.
                 items:

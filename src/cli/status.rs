@@ -175,7 +175,7 @@ fn colour_label(level: Level) -> Label {
     }
 }
 
-/// Returns the status as text: a headline for each cluster, a section for each state, and the
+/// Returns the status as text: two lines for each cluster, a section for each state, and the
 /// upcoming work.
 pub(super) fn lines(
     inventory: &Inventory,
@@ -185,10 +185,12 @@ pub(super) fn lines(
     now: Timestamp,
     colours: bool,
 ) -> Vec<String> {
-    let mut lines: Vec<_> = clusters
-        .iter()
-        .map(|name| headline(inventory, name, items, now, colours))
-        .collect();
+    let mut lines = Vec::new();
+    for name in clusters {
+        lines.push(headline(inventory, name, items, now, colours));
+        let details = inventory.snapshot_and_expiry(name, now);
+        lines.extend(details.map(|line| format!("  {line}")));
+    }
     if clusters.is_empty()
         && items
             .iter()

@@ -24,6 +24,7 @@ mod serving;
 mod snapshots;
 mod sources;
 mod storages;
+mod summary;
 mod taints;
 mod ups;
 mod webhook_check;

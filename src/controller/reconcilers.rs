@@ -3,8 +3,8 @@
 use crate::controller::alert_metrics::AlertMetrics;
 use crate::controller::services::{Services, Settings};
 use crate::controller::{
-    access, backups, cluster, discovery, machines, operations, patches, reclaim, storages, taints,
-    ups,
+    access, backups, cluster, discovery, machines, operations, patches, reclaim, storages, summary,
+    taints, ups,
 };
 use crate::kit::events::Events;
 use crate::kit::{Manager, Stores};
@@ -73,6 +73,7 @@ reconcilers! {
     patches,
     reclaim,
     storages,
+    summary,
     taints,
     ups,
 }

@@ -42,6 +42,9 @@ pub trait Kind:
     fn is_migrated(&self) -> bool {
         false
     }
+
+    /// Sets the fields of the status that only repeat other parts of the object, before the status is written.
+    fn derive_status(&mut self) {}
 }
 
 /// A key. An object may have several keys, and several objects may have the same key.
@@ -93,6 +96,13 @@ impl Kind for ichor_crds::TalosEtcdBackup {
 
 impl Kind for TalosOperation {
     const NAME: &'static str = "talosoperation";
+
+    fn derive_status(&mut self) {
+        let word = ichor_core::overview::operation::word(self);
+        if let Some(status) = &mut self.status {
+            status.state = Some(word.to_owned());
+        }
+    }
 
     fn is_migrated(&self) -> bool {
         self.status.as_ref().map(|status| status.format) == Some(StatusFormat::Migrated)

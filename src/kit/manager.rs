@@ -16,6 +16,7 @@ use kube::{Api, Client, Resource, ResourceExt};
 use std::any::TypeId;
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
 /// Collects reconcilers and starts them together.
@@ -54,6 +55,11 @@ impl Waker {
     /// Wakes the reconciler for the object with this name.
     pub fn wake(&self, name: String) {
         self.0.add(name);
+    }
+
+    /// Does the same after `delay`, unless the object is due earlier.
+    pub fn wake_after(&self, name: String, delay: Duration) {
+        self.0.add_after(name, delay);
     }
 }
 

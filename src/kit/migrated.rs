@@ -34,7 +34,9 @@ pub(super) async fn write_all<K: Kind>(
     }
     futures::stream::iter(migrated)
         .for_each_concurrent(CONCURRENCY, |stored| async move {
-            Box::pin(write(api, stored.object(), events, metrics)).await;
+            let mut object = Box::new(stored.object().clone());
+            object.derive_status();
+            Box::pin(write(api, &object, events, metrics)).await;
         })
         .await;
     store.refresh().await;

@@ -132,13 +132,14 @@ async fn replace<K: Reported>(
     needs_person: bool,
 ) -> Result<K, kube::Error> {
     set_progress(K::conditions(&mut status), needs_person, clock::now());
-    let is_same = object.status().is_some_and(|old| same(old, &status));
+    let mut changed = object.clone();
+    *changed.status_mut() = Some(status);
+    changed.derive_status();
+    let is_same = same(&object.status(), &changed.status());
     // A late store has the status from before the last write. A return to that status must end in a conflict, so that it is tried again.
     if is_same && !object.is_migrated() && !OVERWRITTEN.contains(object) {
         return Ok(object.clone());
     }
-    let mut changed = object.clone();
-    *changed.status_mut() = Some(status);
     // A write without an answer may have been stored, too.
     let note = OVERWRITTEN.note(object);
     let written = store_strictly(api, &changed).await?;

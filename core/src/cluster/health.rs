@@ -5,13 +5,15 @@ use super::versions::{ReportedVersions, VERSIONS_MAX, versions};
 use crate::common::text::listed;
 use crate::talos::membership::health;
 use ichor_crds::conditions::{HEALTHY, health as reason};
-use ichor_crds::{MachineHealth, TalosCluster, TalosClusterStatus, TalosMachine, condition};
+use ichor_crds::{TalosCluster, TalosClusterStatus, TalosMachine, condition};
 use k8s_openapi::jiff::Timestamp;
 use std::collections::BTreeSet;
 
-/// Returns whether an approved machine is healthy; `None` if that is not known.
+/// Returns whether an approved machine is healthy; `None` if that is not known. A machine that an
+/// operation has down is not healthy, whatever its last reading says.
 fn is_healthy(machine: &TalosMachine) -> Option<bool> {
-    health(machine).map(MachineHealth::is_healthy)
+    let is_down = machine.status.as_ref()?.down_for_operation.is_some();
+    Some(health(machine)?.is_healthy() && !is_down)
 }
 
 /// Whether a change of a machine changes the health of its cluster.
@@ -101,7 +103,7 @@ fn labels_with_health(machines: &[&TalosMachine], wanted: Option<bool>) -> Vec<S
 mod tests {
     use super::*;
     use crate::operations::tests::{at, machine, snapshot};
-    use ichor_crds::OperationKind;
+    use ichor_crds::{MachineHealth, OperationKind};
 
     #[test]
     fn a_cluster_is_healthy_only_if_every_machine_is_known_to_be() {

@@ -3,6 +3,7 @@
 
 use super::installer_error::describe_installer_error;
 use crate::talos::restarts::Restart;
+use ichor_crds::conditions::health::DOWN_FOR_OPERATION;
 use ichor_crds::conditions::{
     CHANGE_FAILED, CONTROLLER_WARNING, FAILED_CHECKS, FAILED_PATCHES, HEALTHY, INSTALLER_FAILED,
     KEEPS_RESTARTING, NAME_SERVERS_CHECK, UNSAFE_TO_REBOOT, change, machine::INSTALLING,
@@ -34,9 +35,9 @@ pub(crate) fn derive_conditions(
     machine: &TalosMachine,
     now: Timestamp,
 ) {
+    derive_healthy(status, machine.metadata.generation, now);
     let failed = status.failed_change.as_deref();
     let derived = [
-        (HEALTHY, healthy(status)),
         (CHANGE_FAILED, failed.map(change_failed)),
         (FAILED_PATCHES, failed.and_then(failed_patches)),
         (FAILED_CHECKS, failed_checks(status)),
@@ -59,21 +60,52 @@ pub(crate) fn derive_conditions(
             None => conditions.retain(|other| other.type_ != kind),
         }
     }
+}
+
+/// Sets or removes the condition `Healthy`. The last reading may be from before an operation took
+/// the machine down, so `status.downForOperation` overrides a good reading.
+pub(crate) fn derive_healthy(
+    status: &mut TalosMachineStatus,
+    generation: Option<i64>,
+    now: Timestamp,
+) {
+    let conditions = &mut status.conditions;
+    let Some(health) = &status.health else {
+        conditions.retain(|other| other.type_ != HEALTHY);
+        return;
+    };
+    if health.is_healthy()
+        && let Some(operation) = &status.down_for_operation
+    {
+        let text = format!("the machine is down for operation {operation}");
+        condition(
+            conditions,
+            HEALTHY,
+            false,
+            DOWN_FOR_OPERATION,
+            &text,
+            generation,
+            now,
+        );
+        return;
+    }
+    let reason = health.state.reason();
+    let problem = health.problem.as_deref().unwrap_or_default();
+    condition(
+        conditions,
+        HEALTHY,
+        health.is_healthy(),
+        reason,
+        problem,
+        generation,
+        now,
+    );
     // The time starts again after a power-off, although the condition stays false.
-    if let Some(health) = &status.health
+    if !health.is_healthy()
         && let Some(healthy) = conditions.iter_mut().find(|other| other.type_ == HEALTHY)
     {
         healthy.last_transition_time = health.since.clone();
     }
-}
-
-fn healthy(status: &TalosMachineStatus) -> Option<Wording> {
-    let health = status.health.as_ref()?;
-    Some(Wording {
-        is_true: health.is_healthy(),
-        reason: health.state.reason(),
-        message: health.problem.clone().unwrap_or_default(),
-    })
 }
 
 fn change_failed(failed: &FailedChange) -> Wording {

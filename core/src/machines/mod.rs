@@ -34,7 +34,7 @@ pub(crate) use change::tries::risks_only_kubelet;
 pub(crate) use change::tries::{may_miss_try, tried_address};
 pub use change::tries::{tries_api_server, tries_kubelet};
 pub(crate) use change::verdict::{needs_failed_patches, needs_render};
-pub(crate) use conditions::derive_conditions;
+pub(crate) use conditions::{derive_conditions, derive_healthy};
 pub use facts::comparison::{Comparison, DryRun};
 pub(crate) use facts::comparison::{Outcome, Upkeep};
 pub use facts::groups::FirstRender;

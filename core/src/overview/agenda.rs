@@ -1,7 +1,7 @@
 //! Lists the upcoming work of each cluster in order: unfinished operations, operations that the
 //! cluster's policies will create, and the next backups.
 
-use super::{Assessment, Level, minute};
+use super::{Assessment, Level};
 use crate::OperationExt as _;
 use crate::operations::queue::order_key;
 use crate::operations::reboot_policy::is_policy_reboot;
@@ -10,7 +10,7 @@ use crate::operations::{Kind, Start, is_over};
 use ichor_crds::{
     MaintenanceWindow, OperationPhase, TalosCluster, TalosEtcdBackup, TalosOperation,
 };
-use k8s_openapi::jiff::Timestamp;
+use k8s_openapi::jiff::{Timestamp, tz::TimeZone};
 use kube::ResourceExt as _;
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -76,6 +76,7 @@ struct Calendar {
     windows: Vec<MaintenanceWindow>,
     is_paused: bool,
     work: Vec<Work>,
+    last_snapshot: Option<Timestamp>,
 }
 
 /// The upcoming work, by the name of the cluster.
@@ -130,22 +131,32 @@ impl Agenda {
         });
     }
 
-    /// Adds the next snapshot of a backup.
+    /// Adds the last and the next snapshot of a backup.
     pub fn add_backup(&mut self, backup: &TalosEtcdBackup) {
+        let status = backup.status.as_ref();
+        let calendar = self
+            .0
+            .entry(backup.spec.cluster_ref.name.clone())
+            .or_default();
+        let last = status.and_then(|status| status.last_successful_time.as_ref());
+        calendar.last_snapshot = calendar.last_snapshot.max(last.map(|time| time.0));
         if backup.spec.suspend == Some(true) {
             return;
         }
-        let status = backup.status.as_ref();
         let Some(next) = status.and_then(|status| status.next_schedule_time.as_ref()) else {
             return;
         };
-        let cluster = backup.spec.cluster_ref.name.clone();
-        self.0.entry(cluster).or_default().work.push(Work {
+        calendar.work.push(Work {
             subject: format!("Backup {}", backup.name_any()),
             due: Due::At(next.0),
             stops_policies: false,
             queue_position: None,
         });
+    }
+
+    /// Returns the time of the newest snapshot among all backups of a cluster.
+    pub(super) fn last_snapshot(&self, cluster: &str) -> Option<Timestamp> {
+        self.0.get(cluster)?.last_snapshot
     }
 
     /// Returns the upcoming work of a cluster in order.
@@ -193,17 +204,23 @@ impl Calendar {
     fn due_time(&self, due: Due, is_blocked: bool, now: Timestamp) -> (String, Option<Timestamp>) {
         let is_closed = window::wait_if_closed(&self.windows, now).is_some();
         let words = match due {
-            Due::At(time) => return (minute(time), Some(time)),
+            Due::At(time) => return in_utc(time),
             Due::Running => "now",
             Due::AfterPerson => AFTER_PERSON,
             Due::InTurn | Due::InWindow if self.is_paused => "after the cluster's pause",
             Due::InTurn | Due::InWindow if is_blocked => "after that",
             Due::InWindow if is_closed => match window::next_start(&self.windows, now) {
-                Some(start) => return (window::in_words(&start), Some(start.timestamp())),
+                Some(start) => return in_utc(start.timestamp()),
                 None => "no window opens",
             },
             Due::InTurn | Due::InWindow => "next",
         };
         (words.to_owned(), None)
     }
+}
+
+/// Returns a time in words and as it is. Windows and backups may each have their own zone, so the
+/// words are in UTC, like all other times of `ichor status`.
+fn in_utc(time: Timestamp) -> (String, Option<Timestamp>) {
+    (window::in_words(&time.to_zoned(TimeZone::UTC)), Some(time))
 }

@@ -70,9 +70,9 @@ pub struct ClusterDigest {
     /// The versions of Talos and Kubernetes in the spec, if Ichor configures or upgrades the
     /// cluster.
     pub(super) wanted_versions: Option<[String; 2]>,
-    has_external_backup: bool,
+    pub(super) has_external_backup: bool,
     /// The expiry time and the name of the CA that expires first.
-    first_ca_expiry: Option<(Timestamp, String)>,
+    pub(super) first_ca_expiry: Option<(Timestamp, String)>,
     /// The findings that only an operation or an edit resolves, such as versions that differ from
     /// the spec, or an etcd that is nearly full.
     pub(super) differences: Vec<Assessment>,

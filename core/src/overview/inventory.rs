@@ -20,7 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(super) const CLUSTER: &str = "TalosCluster";
 pub(super) const MACHINE: &str = "TalosMachine";
 pub(super) const OPERATION: &str = "TalosOperation";
-const BACKUP: &str = "TalosEtcdBackup";
+pub(super) const BACKUP: &str = "TalosEtcdBackup";
 pub(super) const RECLAIM: &str = "MachineReclaim";
 pub(super) const PATCH: &str = "TalosConfigPatch";
 pub(super) const STORAGE: &str = "TalosStorage";

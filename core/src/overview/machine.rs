@@ -102,6 +102,8 @@ pub struct MachineDigest {
     /// Whether Ichor has yet to confirm, after an adoption or a change, that the machine runs its
     /// rendered configuration.
     pub(super) is_unchecked: bool,
+    /// Whether the machine has got a change, and must stay ready before others follow.
+    pub(super) is_on_trial: bool,
     pub(super) is_control_plane: bool,
     /// Whether the machine is healthy. `None` if its health was not read.
     pub(super) is_healthy: Option<bool>,
@@ -190,6 +192,7 @@ impl MachineDigest {
             is_approved: machine.is_approved(),
             has_other_image: is_true(machine, VERSIONS_DIFFER),
             is_unchecked: ready(machine).is_some_and(|ready| ready.reason == reason::APPLIED),
+            is_on_trial: status.is_some_and(|status| status.trial.is_some()),
             is_control_plane: is_approved_control_plane(machine),
             is_lost_control_plane: may_be_lost(machine),
             // A status may lack the health. A ready machine is then taken to be healthy.

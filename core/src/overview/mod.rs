@@ -17,6 +17,7 @@ pub mod operation;
 mod remedies;
 mod standing;
 mod step;
+mod summary;
 #[cfg(test)]
 mod tests;
 mod warnings;
@@ -34,6 +35,7 @@ pub use machine::{MachineDigest, awaits_approval, cause_log};
 pub use remedies::{operation_steps, revert, unreported};
 pub use standing::Standing;
 pub use step::{Dialog, Step, is_plain, sentences};
+pub use summary::Summary;
 
 use k8s_openapi::jiff::Timestamp;
 use serde::Serialize;

@@ -1,7 +1,7 @@
 //! What an operation needs from a person.
 
-use super::SCHEDULED;
-use super::{DELAYED, UNCONFIRMED};
+use super::{Assessment, DELAYED, Level, SCHEDULED, UNCONFIRMED};
+use crate::OperationExt as _;
 use crate::common::accessors::waiting_reason;
 use crate::operations::preflight::{losses, unaccepted, unconfirmed_claims};
 use crate::operations::queue::is_scheduled;
@@ -10,7 +10,7 @@ use crate::operations::steps::pull;
 use crate::operations::{PAUSE_REASONS, Request, manual_action, was_withdrawn};
 use ichor_crds::conditions::operation::COMPLETED;
 use ichor_crds::conditions::{COMPLETE, PULL_KEEPS_FAILING, SHUTDOWN, WAITING};
-use ichor_crds::{OperationPhase, RETRY, TalosOperation, YES, is_copied};
+use ichor_crds::{OperationKind, OperationPhase, RETRY, TalosOperation, YES, is_copied};
 use kube::ResourceExt as _;
 
 /// The state of an operation for a person.
@@ -67,6 +67,81 @@ pub fn word(operation: &TalosOperation) -> &'static str {
         State::Completed if has_no_machine(operation) => "NothingToDo",
         State::Completed => COMPLETED,
     }
+}
+
+/// Assesses the state of an operation from its spec and status.
+pub fn assess_operation(operation: &TalosOperation) -> Assessment {
+    let phase = phase(operation);
+    let phase_name = format!("{phase:?}");
+    let message = message(operation).unwrap_or_default();
+    let word = word(operation);
+    let assessment = match State::of(operation) {
+        State::Working if let Some(impasse) = impasse(operation) => {
+            Assessment::new(Level::Waiting, impasse.reason, impasse.message)
+        }
+        State::Working if phase == OperationPhase::Paused => {
+            Assessment::new(Level::InProgress, "Waiting", message)
+        }
+        State::Working => Assessment::new(Level::InProgress, &phase_name, message),
+        State::ShutDown | State::Paused => Assessment::new(Level::Waiting, &phase_name, message),
+        State::Failed(why) => Assessment::new(Level::Broken, "Failed", why),
+        State::Unconfirmed => {
+            let text = failure(operation).unwrap_or(message);
+            let mut causes = unconfirmed_findings(operation);
+            causes.extend(outside_pause(operation).map(|pause| pause.message.to_owned()));
+            causes.extend(failure(operation).map(|_| {
+                "It has waited too long, so it also needs a resume when the cause is gone"
+                    .to_owned()
+            }));
+            Assessment::new(Level::Waiting, "Unconfirmed", text).because(causes.join("\n"))
+        }
+        State::Copied => Assessment::new(
+            Level::Inactive,
+            "NotCarriedOut",
+            State::Copied.next(operation),
+        ),
+        State::Completed if word == phase_name => {
+            Assessment::new(Level::Working, &phase_name, message)
+        }
+        // The operation was cancelled, or had nothing to do.
+        State::Completed => Assessment::new(Level::Inactive, &phase_name, message),
+    };
+    assessment.called(word)
+}
+
+/// Returns the kind of an operation and its subject, such as `Talos upgrade v1.14.3`.
+pub fn title(operation: &TalosOperation) -> String {
+    let kind = kind_title(operation.spec.kind);
+    let Some(subject) = Request::of(&operation.spec).subject() else {
+        return kind;
+    };
+    let hostname = operation
+        .entries()
+        .iter()
+        .find(|entry| entry.name == subject)
+        .and_then(|entry| entry.hostname.as_deref())
+        .or(operation.replaced_hostname());
+    format!("{kind} {}", hostname.unwrap_or(subject))
+}
+
+/// Returns the name of a kind for people.
+pub fn kind_title(kind: OperationKind) -> String {
+    match kind {
+        OperationKind::TalosUpgrade => "Talos upgrade",
+        OperationKind::KubernetesUpgrade => "Kubernetes upgrade",
+        OperationKind::CiliumUpgrade => "Cilium upgrade",
+        OperationKind::EtcdRestore => "Etcd restore",
+        OperationKind::ReplaceControlPlane => "Replace control plane",
+        OperationKind::Shutdown => "Shutdown",
+        OperationKind::Reboot => "Reboot",
+        OperationKind::Reset => "Reset",
+        OperationKind::Remove => "Remove",
+        OperationKind::PowerOff => "Power off",
+        OperationKind::ApplyManifests => "Apply manifests",
+        OperationKind::EtcdDefragment => "Etcd defragment",
+        OperationKind::CaRotation => "CA rotation",
+    }
+    .to_owned()
 }
 
 /// A wait that only a person can end. The operation then goes on without a resume.

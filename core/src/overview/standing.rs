@@ -1,7 +1,7 @@
 //! Summarizes a machine or a cluster by its health and its progress, as shown in lists,
 //! `ichor status` and the web UI.
 
-use super::inventory::{CLUSTER, MACHINE, OPERATION};
+use super::inventory::{BACKUP, CLUSTER, MACHINE, OPERATION};
 use super::machine::{AWAITS_APPROVAL, UNREACHABLE, UNREPORTED};
 use super::{Assessment, Inventory, Item, Level, SCHEDULED, SpecMatch, spaced};
 use ichor_crds::OperationKind;
@@ -16,6 +16,7 @@ use std::fmt;
 const NOT_KNOWN: &str = "not known";
 const DEGRADED: &str = "degraded";
 const CHANGE_FAILED: &str = "change failed";
+const CHANGE_IN_PROGRESS: &str = "change in progress";
 const IN_PROGRESS: &str = "in progress";
 const UPGRADE_SCHEDULED: &str = "upgrade scheduled";
 const OPERATIONS_NOT_KNOWN: &str = "operations not known";
@@ -213,6 +214,9 @@ impl Inventory {
             Some((state, None)) if is_broken_by_change && state.reason != POWER_CUT => {
                 (CHANGE_FAILED.to_owned(), state.level)
             }
+            Some((state, None)) if is_step_of_rollout(&state) => {
+                (CHANGE_IN_PROGRESS.to_owned(), state.level)
+            }
             Some((state, None)) => (progress(&state), state.level),
             None if let Some(words) = degradation => (words.to_owned(), Level::Waiting),
             None => self.progress_at_rest(name, &cluster.differences),
@@ -222,6 +226,24 @@ impl Inventory {
             progress,
             level,
         }
+    }
+
+    /// Returns a line with the age of a cluster's last snapshot, and the day on which its first CA
+    /// expires.
+    pub fn snapshot_and_expiry(&self, name: &str, now: Timestamp) -> Option<String> {
+        let cluster = self.clusters.get(name)?;
+        let snapshot = match self.agenda.last_snapshot(name) {
+            Some(time) => format!("Last snapshot {} ago", age(time, now)),
+            None if self.forbidden.contains(BACKUP) => "Last snapshot not known".to_owned(),
+            None if cluster.has_external_backup => "Snapshots by another tool".to_owned(),
+            None => "No snapshot".to_owned(),
+        };
+        let expiry = match &cluster.first_ca_expiry {
+            Some((end, _)) if *end <= now => format!("first CA expired on {}", end.strftime("%F")),
+            Some((end, _)) => format!("CAs valid until {}", end.strftime("%F")),
+            None => "expiry of the CAs not known".to_owned(),
+        };
+        Some(format!("{snapshot}, {expiry}"))
     }
 
     /// Says whether a cluster is up to date, when no machine and no known operation has work left.
@@ -236,6 +258,11 @@ impl Inventory {
             }
             (_, Some(difference)) => return (progress(difference), difference.level),
             _ if self.forbidden.contains(OPERATION) => (OPERATIONS_NOT_KNOWN, Level::NotKnown),
+            (Some(SpecMatch::BeingChecked), None)
+                if self.members(name).any(|(_, machine)| machine.is_on_trial) =>
+            {
+                (CHANGE_IN_PROGRESS, Level::InProgress)
+            }
             (Some(worst), None) => return progress_of_spec_match(worst),
             (None, None) => (NOT_KNOWN, Level::NotKnown),
         };
@@ -254,6 +281,16 @@ impl Item {
     }
 }
 
+/// Returns the time since `time` in one unit, such as `9h`.
+fn age(time: Timestamp, now: Timestamp) -> String {
+    let age = time.duration_until(now);
+    match age.as_hours() {
+        ..2 => format!("{}m", age.as_mins().max(0)),
+        hours @ 2..48 => format!("{hours}h"),
+        hours => format!("{}d", hours / 24),
+    }
+}
+
 /// Returns the progress and the level of a machine that has no work left.
 fn progress_of_spec_match(spec_match: SpecMatch) -> (String, Level) {
     let (words, level) = match spec_match {
@@ -268,6 +305,18 @@ fn progress_of_spec_match(spec_match: SpecMatch) -> (String, Level) {
         SpecMatch::Same => ("up to date", Level::Working),
     };
     (words.to_owned(), level)
+}
+
+/// Whether a machine in this state is about to get a changed configuration, or tries one. Its
+/// cluster has one word for these states, which alternate with each machine.
+fn is_step_of_rollout(state: &Assessment) -> bool {
+    let steps = [
+        reason::CHANGE_PENDING,
+        reason::TRYING_API_SERVER,
+        reason::TRYING_KUBELET,
+        reason::TRYING_NETWORK,
+    ];
+    state.level == Level::InProgress && steps.contains(&state.reason.as_str())
 }
 
 fn operation_progress(item: &Item) -> String {

@@ -1,5 +1,6 @@
 mod notes;
 mod outages;
+mod summaries;
 
 use super::controller::controller;
 use super::*;
@@ -173,7 +174,8 @@ fn a_change_does_not_turn_an_older_fault_into_a_start() {
 #[test]
 fn the_agenda_has_operations_then_policies_and_a_backup_at_its_time() {
     let mut windowed = cluster();
-    windowed["spec"]["maintenanceWindows"] = json!([{"schedule": "0 2 * * sat", "duration": "4h"}]);
+    windowed["spec"]["maintenanceWindows"] =
+        json!([{"schedule": "0 3 * * sat", "duration": "4h", "timeZone": "Europe/Berlin"}]);
     let mut agenda = Agenda::default();
     agenda.add_cluster(
         &serde_json::from_value(windowed).expect("a cluster"),
@@ -207,7 +209,7 @@ fn the_agenda_has_operations_then_policies_and_a_backup_at_its_time() {
         .map(|it| format!("{}: {}", it.when, it.subject))
         .collect();
     let want = [
-        "2026-12-02 03:00 UTC: Backup nightly",
+        "Wed 2026-12-02 03:00 UTC: Backup nightly",
         "Sat 2026-12-05 02:00 UTC: older",
         "Sat 2026-12-05 02:00 UTC: younger",
         "Sat 2026-12-05 02:00 UTC: Kubernetes",

@@ -48,6 +48,10 @@ pub struct TalosMachineStatus {
     /// Health at the last reading, whatever change is pending.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub health: Option<MachineHealth>,
+    /// TalosOperation that reboots, upgrades, wipes or powers off the machine. While it is set, the condition Healthy is false.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 253))]
+    pub down_for_operation: Option<String>,
     /// Last observed boot ID.
     #[serde(default, rename = "bootID", skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]

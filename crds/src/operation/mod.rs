@@ -36,6 +36,7 @@ use serde::{Deserialize, Serialize};
         .message("an etcd restore cannot be paused after it has started")
         .field_path(".spec.paused"),
     doc = "A single operation on a cluster or on one of its machines: an upgrade, a restore, a shutdown, a reboot or a reset. A cluster runs one operation at a time. Deleting an operation cancels the remaining steps, but does not undo requests that were sent.",
+    printcolumn(name = "State", type_ = "string", json_path = ".status.state"),
     printcolumn(name = "Cluster", type_ = "string", json_path = ".spec.clusterRef.name"),
     printcolumn(name = "Kind", type_ = "string", json_path = ".spec.kind"),
     printcolumn(name = "Machine", type_ = "string", json_path = ".spec.node.name"),

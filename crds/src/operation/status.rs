@@ -39,6 +39,10 @@ pub struct TalosOperationStatus {
     /// Pending: not started. InProgress: running. Paused: a step has failed (see status.failureReason), spec.paused is true, or the operation waits, for example for a maintenance window. ShutDown: the cluster was asked to shut down, and the operation completes when all its machines run again. Completed: ended.
     #[serde(default)]
     pub phase: OperationPhase,
+    /// State in the word of ichor operation list, such as Scheduled or Failed. It is more exact than the phase.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 32))]
+    pub state: Option<String>,
     /// Reason why a step of the operation, such as a drain, failed. While it is set, the annotation ichor.maesh.dev/retry=true runs the step again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 2048))]

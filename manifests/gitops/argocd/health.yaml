@@ -28,6 +28,7 @@ data:
             return {status = "Degraded", message = text}
           end
         end
+        local isSick = holds.Healthy == false and not reasons.DownForOperation
         local isPaused = holds.Paused or obj.spec.paused or obj.spec.suspend
         local isWaiting = among(reason, {
           "Waiting", "ChangePending", "OutsideMaintenanceWindow", "ClusterTransitioning", "ClusterLockHeld", "HealthCheckFailed"})
@@ -40,9 +41,9 @@ data:
           health = "Healthy"
         elseif isRequest then
           health = (isPaused and "Suspended") or (holds.Stalled and "Degraded") or "Progressing"
-        elseif reasons.MachineOff or (among(reason, {"Paused", "Suspended"}) and holds.Healthy ~= false) then
+        elseif reasons.MachineOff or (among(reason, {"Paused", "Suspended"}) and not isSick) then
           health = "Healthy"
-        elseif not holds.Stalled and (isWorking or (isWaiting and holds.Healthy ~= false)) then
+        elseif not holds.Stalled and (isWorking or (isWaiting and not isSick)) then
           health = "Healthy"
         end
         return {status = health, message = message}

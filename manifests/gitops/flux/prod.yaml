@@ -51,7 +51,7 @@ spec:
     current: >-
       status.conditions.exists(c, c.reason == 'MachineOff') ||
       status.conditions.exists(c, c.type == 'Ready' && (c.status == 'True' ||
-      (c.reason == 'OutsideMaintenanceWindow' && status.conditions.exists(h, h.type == 'Healthy' && h.status == 'True'))))
+      (c.reason == 'OutsideMaintenanceWindow' && status.conditions.exists(h, h.type == 'Healthy' && h.reason in ['Healthy', 'DownForOperation']))))
   - apiVersion: ichor.maesh.dev/v1alpha1
     kind: TalosConfigPatch
     failed: status.conditions.exists(c, c.type == 'Stalled' || (c.type == 'Ready' && c.reason == 'RenderFailed'))

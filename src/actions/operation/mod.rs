@@ -19,11 +19,11 @@ pub use access::{as_administrator, ask_endpoint};
 pub use change::{
     CANCELLING, confirm, delete, deletion_warnings, pause, resume, resume_now, resume_warning,
 };
-pub use ichor_core::overview::operation::{State, failure, message, unconfirmed_findings, word};
+pub use ichor_core::overview::operation::{
+    State, failure, kind_title, message, title, unconfirmed_findings, word,
+};
 pub use planned::planned_machines;
 pub use preview::{MachineUpgrade, Preview, preview};
-pub use progress::{
-    about, headline, is_passed_over, kind_title, machine_state, progress, stages, steps, title,
-};
+pub use progress::{about, headline, is_passed_over, machine_state, progress, stages, steps};
 pub use readings::{VOLUMES_TIMEOUT, read_with_timeout};
 pub use request::{ClusterRequest, NodeRequest, blocker, new_operation, new_restore, refusal};

@@ -2,15 +2,13 @@
 
 use super::request::kind_name;
 use crate::actions::text::rows::visible;
-use crate::actions::text::{clock, columns, words};
+use crate::actions::text::{clock, columns};
 use crate::runtime::clock::elapsed;
 use ichor_core::OperationExt as _;
 use ichor_core::operations::{Kind, Request, stage_titles};
 use ichor_core::operations::{step_label, was_not_asked};
 use ichor_core::overview::operation::{failure, phase, word};
-use ichor_crds::{
-    MachineOperationPhase, MachineOperationStatus, OperationKind, OperationPhase, TalosOperation,
-};
+use ichor_crds::{MachineOperationPhase, MachineOperationStatus, OperationPhase, TalosOperation};
 use k8s_openapi::jiff::Timestamp;
 use std::cmp::Ordering;
 
@@ -120,25 +118,6 @@ pub fn stages(operation: &TalosOperation) -> Vec<Stage> {
         Stage { title, phase }
     };
     titles.into_iter().enumerate().map(stage).collect()
-}
-
-/// `Talos upgrade v1.14.3`, or `Power off worker-7`
-pub fn title(operation: &TalosOperation) -> String {
-    let title = kind_title(operation.spec.kind);
-    let Some(about) = about(operation) else {
-        return title;
-    };
-    let mut machines = operation.status.iter().flat_map(|it| &it.machines);
-    let hostname = machines
-        .find(|it| it.name == about)
-        .and_then(|it| it.hostname.as_deref())
-        .or(operation.replaced_hostname());
-    format!("{title} {}", hostname.unwrap_or(about))
-}
-
-/// `Talos upgrade`
-pub fn kind_title(kind: OperationKind) -> String {
-    words(&format!("{kind:?}")).replace("Ca rotation", "CA rotation")
 }
 
 /// Returns the kind of an operation, and what it is about: a version, a machine or a snapshot.

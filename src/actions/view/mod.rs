@@ -26,6 +26,7 @@ use crate::actions::text::requester;
 use crate::actions::text::rows::{Row, paragraph, row, visible};
 use ichor_core::common::text::without_repetition;
 use ichor_core::overview::{Assessment, Level, Standing, Step};
+use ichor_crds::conditions::health::DOWN_FOR_OPERATION;
 use ichor_crds::conditions::{
     CHANGE_FAILED, CILIUM, DEAD_ETCD_MEMBERS, DISK_PRESSURE, FAILED_CHECKS, FAILED_PATCHES,
     HEALTHY, LOCKED_OUT, MAINS_POWER, NEEDS_REBOOT, PAUSED, POWERED_OFF, READY, RECONCILING,
@@ -92,7 +93,7 @@ fn health_row(
 ) -> Option<Row> {
     let health = find(conditions, HEALTHY).filter(|_| assessment.level != Level::NotKnown)?;
     if let Some(step) = outage_step
-        && health.status == "True"
+        && (health.status == "True" || health.reason == DOWN_FOR_OPERATION)
     {
         return Some(paragraph("healthy", &format!("no: {step}")));
     }

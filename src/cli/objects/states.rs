@@ -28,9 +28,12 @@ pub(super) fn arrange<K: Assessed>(table: &mut Table, inventory: &Inventory, is_
 /// Fills in the cells that come from the inventory's assessment of each object.
 fn add_assessments<K: Assessed>(table: &mut Table, inventory: &Inventory) {
     let now = clock::now();
-    // kubectl shows `Healthy`, and for machines `Talos`, after `Age`. Scripts expect `State` in
-    // that position, so these columns are removed here and appended again later.
-    table.remove_column("Healthy");
+    // Scripts expect `State` directly after `Age`. kubectl shows it first, with `Health`, and shows
+    // `Healthy` and a machine's `Talos` after `Age`. So these columns are removed here, and those
+    // that scripts know are appended again later.
+    for column in ["Health", "State", "Healthy"] {
+        table.remove_column(column);
+    }
     if K::KIND == TalosMachine::KIND {
         table.remove_column("Talos");
         set_ready_and_state(table, |name| inventory.machine(name, now));

@@ -37,7 +37,7 @@ async fn check_columns(ground: &Ground) -> Result<()> {
     for (short, columns) in [
         (
             "tc",
-            "NAME ENDPOINT TALOS KUBERNETES READY AGE HEALTHY RUNNING-TALOS RUNNING-KUBERNETES",
+            "NAME HEALTH STATE ENDPOINT TALOS KUBERNETES READY AGE HEALTHY RUNNING-TALOS RUNNING-KUBERNETES",
         ),
         (
             "tm",
@@ -47,7 +47,7 @@ async fn check_columns(ground: &Ground) -> Result<()> {
             "tcp",
             "NAME CLUSTER PRIORITY ROLE MACHINES READY AGE CONFIGURED",
         ),
-        ("to", "NAME CLUSTER KIND MACHINE VERSION PHASE AGE"),
+        ("to", "NAME STATE CLUSTER KIND MACHINE VERSION PHASE AGE"),
         (
             "teb",
             "NAME CLUSTER SCHEDULE SUSPEND LAST SUCCESS READY AGE",

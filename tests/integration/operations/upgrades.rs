@@ -37,6 +37,23 @@ fn calls(node: &NodeHandle) -> Vec<String> {
         .collect()
 }
 
+/// Waits until kubectl shows that the upgrade has this one of six machines down, and lets it restart.
+async fn check_outage_and_restart(target: &Target, node: &NodeHandle) -> Result<()> {
+    let kubectl = target.cluster.kubectl();
+    let name = node.uuid().to_lowercase();
+    eventually("the outage in kubectl", async || {
+        let machine = ["get", "talosmachine", &name, "-n", NAMESPACE];
+        // `Ready` shows that the machine was not read while it was down.
+        check_order(&kubectl.try_run(&machine).await?, &["True", "False"])?;
+        let cluster = ["get", "taloscluster", &target.cluster.name, "-n", NAMESPACE];
+        let words = ["5 of 6 healthy", "v1.14.3 in progress", "True", "5/6"];
+        check_order(&kubectl.try_run(&cluster).await?, &words).map(Some)
+    })
+    .await?;
+    node.hold_restart(false);
+    Ok(())
+}
+
 #[tokio::test]
 async fn a_cluster_is_upgraded_in_the_order_of_its_plan_and_a_fallback_pauses_it() -> Result<()> {
     let target = start("newer", 3, 3, |it| it.talos_version = "v1.13.9".to_owned()).await?;
@@ -62,7 +79,11 @@ async fn a_cluster_is_upgraded_in_the_order_of_its_plan_and_a_fallback_pauses_it
     check_order(&plan, &words)?;
 
     falls_back.fail_next_boot();
-    let paused = ichor("upgrade talos v1.14.3 --cluster newer --watch -o name").await?;
+    falls_back.hold_restart(true);
+    let (paused, ()) = tokio::try_join!(
+        ichor("upgrade talos v1.14.3 --cluster newer --watch -o name"),
+        check_outage_and_restart(&target, &falls_back),
+    )?;
     check_output(
         &paused,
         3,

@@ -69,8 +69,15 @@ async fn healthy_machines_wait_for_their_window_and_the_work_runs_as_listed() ->
         .await?;
         home.prints("cluster show", &[&format!("state {message}")])
             .await?;
-        home.lists("talosclusters", &[&format!("{count} v1.13.9 v1.32.3")])
-            .await?;
+        home.lists(
+            "talosclusters",
+            &[
+                "NAME HEALTH STATE",
+                &message.replace(',', ""),
+                &format!("{count} v1.13.9 v1.32.3"),
+            ],
+        )
+        .await?;
         home.lists(
             "talosmachines",
             &["AGE HEALTHY TALOS", &format!("{is_healthy} v1.13.9")],
@@ -96,8 +103,16 @@ async fn healthy_machines_wait_for_their_window_and_the_work_runs_as_listed() ->
     ];
     home.prints("status", &listed).await?;
     home.prints("cluster show", &listed[1..]).await?;
-    home.prints("operation list", &["Scheduled", "Scheduled"])
-        .await?;
+    home.prints(
+        "operation list",
+        &["PHASE AGE STATE", "Scheduled", "Scheduled"],
+    )
+    .await?;
+    home.lists(
+        "talosoperations",
+        &["NAME STATE", "Scheduled", "Paused", "Scheduled", "Paused"],
+    )
+    .await?;
     home.set(json!({"maintenanceWindows": [{"schedule": "* * * * *", "duration": "1h"}]}))
         .await?;
     home.converged("v1.14.3", "v1.33.1-slim").await?;

@@ -9,6 +9,7 @@ use crate::overview::activities::{Activities, Activity, LostHealth};
 use crate::talos::membership::{is_powered_off, ready};
 use crate::talos::restarts::worst_fault;
 use crate::{HasConditions as _, MachineExt as _, OperationExt as _};
+use ichor_crds::conditions::health::DOWN_FOR_OPERATION;
 use ichor_crds::conditions::machine::{OUTSIDE_WINDOW, REJECTED};
 use ichor_crds::conditions::{CHANGE_FAILED, HEALTHY, RECONCILING, STALLED, VOLUME_FAILED};
 use ichor_crds::{OperationPhase, TalosMachine, TalosOperation};
@@ -51,11 +52,12 @@ pub fn wait(machine: &TalosMachine) -> Option<Lasting<'_>> {
 }
 
 /// Returns why an approved member is not healthy. If it could not be read at all, its condition
-/// `Ready` says why.
+/// `Ready` says why. A machine that is only down for an operation has no known fault.
 pub fn sickness(machine: &TalosMachine) -> Option<Lasting<'_>> {
     let is_member = machine.is_approved() && machine.node_name().is_some();
     let condition = machine.condition(HEALTHY).or_else(|| ready(machine))?;
-    (is_member && condition.status != "True").then(|| Lasting::of(condition))
+    let has_fault = condition.status != "True" && condition.reason != DOWN_FOR_OPERATION;
+    (is_member && has_fault).then(|| Lasting::of(condition))
 }
 
 /// Returns why a declared volume does not work, unless the machine is powered off.

@@ -2,7 +2,7 @@
 
 use super::*;
 
-fn running(reason: &str) -> Value {
+pub(super) fn running(reason: &str) -> Value {
     let mut machine = with_health(machine("a", reason), true);
     machine["status"]["talosVersion"] = "v1.14.0".into();
     machine["status"]["kubernetesVersion"] = "v1.37.0".into();
@@ -20,7 +20,7 @@ fn add_operation(all: &mut Inventory, spec: &Value, status: &Value, word: &'stat
 }
 
 /// The status of an operation that is at `step` on the machine `a`.
-fn at_step(step: Option<&str>, request: Option<&str>) -> Value {
+pub(super) fn at_step(step: Option<&str>, request: Option<&str>) -> Value {
     let entry = json!({
         "name": "a", "phase": "InProgress", "step": step, "recordedRequest": request,
         "recordedAt": request.map(|_| EARLIER), "bootID": request.map(|_| "boot-1"),
@@ -28,7 +28,7 @@ fn at_step(step: Option<&str>, request: Option<&str>) -> Value {
     json!({"phase": "InProgress", "machines": [entry]})
 }
 
-fn on_machine(kind: &str) -> Value {
+pub(super) fn on_machine(kind: &str) -> Value {
     json!({"kind": kind, "node": {"name": "a", "machine": "a"}})
 }
 

@@ -543,6 +543,12 @@ spec:
                 - outcome
                 - request
                 type: object
+              downForOperation:
+                description: >-
+                  TalosOperation that reboots, upgrades, wipes or powers off the machine. While
+                  it is set, the condition Healthy is false.
+                maxLength: 253
+                type: string
               encryption:
                 description: "For a control plane: settings that a new control plane must match."
                 properties:

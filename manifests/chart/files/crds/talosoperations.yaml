@@ -15,6 +15,9 @@ spec:
   scope: Namespaced
   versions:
   - additionalPrinterColumns:
+    - jsonPath: .status.state
+      name: State
+      type: string
     - jsonPath: .spec.clusterRef.name
       name: Cluster
       type: string
@@ -1164,6 +1167,12 @@ spec:
               startedAt:
                 description: Start time. Absent while the operation waits for its first step.
                 format: date-time
+                type: string
+              state:
+                description: >-
+                  State in the word of ichor operation list, such as Scheduled or Failed. It is
+                  more exact than the phase.
+                maxLength: 32
                 type: string
               storageBaseline:
                 description: Replaced by knownStorageProblems.

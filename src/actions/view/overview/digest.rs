@@ -7,19 +7,19 @@
 use crate::actions::api::conditions::{find, if_true};
 use crate::actions::machine::reclaim;
 use crate::actions::operation;
-use ichor_core::overview::operation::{impasse, outside_pause};
+use ichor_core::overview::operation::{assess_operation, impasse};
 use ichor_core::overview::{
     Activities, Agenda, Assessment, ClusterDigest, Digest, Item, Level, MachineDigest, SCHEDULED,
     operation_steps, revert,
 };
-use ichor_core::{InPart, OperationExt as _, cluster::access};
+use ichor_core::{InPart, cluster::access};
 use ichor_crds::conditions::backup::AWAITING_ETCD;
 use ichor_crds::conditions::storage::SIZE_DIFFERS;
 use ichor_crds::conditions::{CHANGE_FAILED, MACHINE_OFF, OVERDUE, reclaim as cause};
 use ichor_crds::conditions::{READY, STALE, WAITING, machine as reason};
 use ichor_crds::{
-    MachineReclaim, OperationPhase, ReclaimPhase, TalosAccessRequest, TalosCluster,
-    TalosConfigPatch, TalosEtcdBackup, TalosMachine, TalosOperation, TalosStorage,
+    MachineReclaim, ReclaimPhase, TalosAccessRequest, TalosCluster, TalosConfigPatch,
+    TalosEtcdBackup, TalosMachine, TalosOperation, TalosStorage,
 };
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
@@ -215,45 +215,6 @@ pub fn inventory_with_only(machine: &TalosMachine) -> ichor_core::overview::Inve
         Digest::Machine(MachineDigest::of(machine)),
     );
     inventory
-}
-
-/// Assesses the state of an operation from its spec and status.
-pub fn assess_operation(object: &TalosOperation) -> Assessment {
-    use operation::State;
-    let phase = object.phase().unwrap_or_default();
-    let phase_name = format!("{phase:?}");
-    let message = operation::message(object).unwrap_or_default();
-    let word = operation::word(object);
-    let assessment = match State::of(object) {
-        State::Working if let Some(impasse) = impasse(object) => {
-            Assessment::new(Level::Waiting, impasse.reason, impasse.message)
-        }
-        State::Working if phase == OperationPhase::Paused => {
-            Assessment::new(Level::InProgress, "Waiting", message)
-        }
-        State::Working => Assessment::new(Level::InProgress, &phase_name, message),
-        State::ShutDown | State::Paused => Assessment::new(Level::Waiting, &phase_name, message),
-        State::Failed(why) => Assessment::new(Level::Broken, "Failed", why),
-        State::Unconfirmed => {
-            let text = operation::failure(object).unwrap_or(message);
-            let mut causes = operation::unconfirmed_findings(object);
-            causes.extend(outside_pause(object).map(|pause| pause.message.to_owned()));
-            causes.extend(operation::failure(object).map(|_| {
-                "It has waited too long, so it also needs a resume when the cause is gone"
-                    .to_owned()
-            }));
-            Assessment::new(Level::Waiting, "Unconfirmed", text).because(causes.join("\n"))
-        }
-        State::Copied => {
-            Assessment::new(Level::Inactive, "NotCarriedOut", State::Copied.next(object))
-        }
-        State::Completed if word == phase_name => {
-            Assessment::new(Level::Working, &phase_name, message)
-        }
-        // The operation was cancelled, or had nothing to do.
-        State::Completed => Assessment::new(Level::Inactive, &phase_name, message),
-    };
-    assessment.called(word)
 }
 
 /// Assesses the state of a backup from its spec and status.

@@ -5,9 +5,8 @@ mod read;
 
 #[cfg(test)]
 pub(crate) use digest::inventory_with_only;
-pub(crate) use digest::{
-    Assessed, assess_access, assess_backup, assess_operation, assess_patch, assess_reclaim,
-};
+pub(crate) use digest::{Assessed, assess_access, assess_backup, assess_patch, assess_reclaim};
+pub(crate) use ichor_core::overview::operation::assess_operation;
 pub use read::inventory_for_machine;
 pub(crate) use read::{
     awaited_command_hint, inventory_for_cluster, inventory_for_kind, inventory_for_namespace,
