@@ -77,9 +77,9 @@ fn terminal_with_spec(
     add::<TalosCluster>(
         &mut inventory,
         "home",
-        json!({"spec": spec, "status": {"conditions": healthy()}}),
+        json!({"spec": spec, "status": {"conditions": healthy(), "caExpiry": {"talos": "2036-03-01T10:00:00Z"}}}),
     );
-    let status = json!({"conditions": healthy(), "nextScheduleTime": "2027-01-01T03:00:00Z"});
+    let status = json!({"conditions": healthy(), "lastSuccessfulTime": "2026-12-31T03:00:00Z", "nextScheduleTime": "2027-01-01T03:00:00Z"});
     add::<TalosEtcdBackup>(
         &mut inventory,
         "nightly",

@@ -64,7 +64,10 @@ async fn a_viewer_sees_one_state_of_machines_clusters_and_the_controller() -> Re
     check_output(
         &output,
         3,
-        &["needs you: no backup WAITING FOR MANUAL ACTION Cluster prod etcd has no backup"],
+        &[
+            "needs you: no backup No snapshot, CAs valid until",
+            "WAITING FOR MANUAL ACTION Cluster prod etcd has no backup",
+        ],
     )?;
     let external =
         json!({"metadata": {"annotations": {"ichor.maesh.dev/external-backup": "true"}}});
