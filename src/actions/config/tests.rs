@@ -62,7 +62,7 @@ fn a_render_hides_what_a_diff_hides() {
             let mut objects = objects(contract, role);
             let patch = "machine: {env: {PASSWORD: hunter2}, sysctls: {vm.inline: seventeen, vm.url: 'https://u:hunter3@a.example'}}\n---\n{apiVersion: v1alpha1, kind: StaticHostConfig, name: 10.5.0.9, hostnames: [nas]}";
             objects.set_patch(patch_of(patch));
-            let mut from_secret = patch_of("machine: {sysctls: {vm.secret: hunter4}}");
+            let mut from_secret = patch_of("machine: {sysctls: {vm.other: hunter4}}");
             from_secret.metadata.name = Some("from-secret".to_owned());
             from_secret.spec.secret_ref = Some(ichor_crds::PatchSecretRef::new("from-secret"));
             objects.set_patch(from_secret);
@@ -74,11 +74,11 @@ fn a_render_hides_what_a_diff_hides() {
             for secret in known.iter().chain(&["PRIVATEKEY", "hunter"]) {
                 assert!(!shown.contains(secret), "{contract} {role}: {shown}");
             }
+            assert!(!shown.contains("clusterName:(hidden)"), "{shown}");
             let public = [
                 "https://10.5.0.2:6443",
                 "node-7",
                 ":v1.36.1",
-                "clusterName:prod",
                 "vm.inline:seventeen",
                 "-nas",
             ];

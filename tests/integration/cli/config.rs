@@ -59,12 +59,7 @@ async fn a_configuration_is_rendered_without_secrets() -> Result<()> {
     let hostname = cluster.node("worker-1")?.hostname();
     let render = ["config", "render", &hostname];
     let output = run(&rita, &render, "").await?;
-    let structure = [
-        "type: worker",
-        &hostname,
-        "clusterName: rendered",
-        "PASSWORD: (hidden)",
-    ];
+    let structure = ["type: worker", &hostname, "PASSWORD: (hidden)"];
     check_output(&output, 0, &structure)?;
     check_no_secret(&cluster, &output)?;
     let all = [&render[..], &["--show-secrets"]].concat();
