@@ -7,6 +7,7 @@ pub mod claims;
 pub mod configuration;
 pub mod consequences;
 pub mod content;
+pub mod credential;
 pub mod encryption;
 pub(crate) mod etcd_quota;
 pub mod fleet;

@@ -7,8 +7,9 @@
 use super::store_error::StoreError;
 use crate::actions::api::error::{ActionError, bounded};
 use crate::actions::api::{gitops, object, permission};
+use ichor_core::config::credential::{Credential, CredentialKind};
 use ichor_core::config::patch_text::contract_of;
-use ichor_core::setup::adopt::secrecy::{Credential, CredentialKind, fits_in_secret};
+use ichor_core::setup::adopt::secrecy::fits_in_secret;
 use ichor_crds::{ADOPTED, PatchSecretRef, TalosCluster, TalosConfigPatch};
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;

@@ -4,7 +4,7 @@ use crate::actions::api::gitops::metadata;
 use crate::actions::credentials::write_private;
 use crate::runtime::encode;
 use anyhow::{Context as _, ensure};
-use ichor_core::setup::adopt::secrecy::Credential;
+use ichor_core::config::credential::Credential;
 use ichor_crds::text::escape;
 use k8s_openapi::api::core::v1::Secret;
 use serde::Serialize;

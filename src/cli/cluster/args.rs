@@ -141,7 +141,7 @@ fn values(path: &str) -> Result<String, String> {
     if text.chars().count() > 65_536 {
         return Err("it has more than 65536 characters; keep only the values that differ from those of the chart".to_owned());
     }
-    if let Some(found) = ichor_core::setup::adopt::secrecy::Credential::first_in(&text) {
+    if let Some(found) = ichor_core::config::credential::Credential::first_in(&text) {
         return Err(format!(
             "it has {found}, which everyone who can read the TalosCluster would see; put it into a Secret, and refer to that Secret in the values"
         ));

@@ -13,7 +13,7 @@ use crate::cli::status;
 use crate::cli::watch::{Options, Target};
 use crate::runtime::{encode, file};
 use anyhow::Context as _;
-use ichor_core::setup::adopt::secrecy::Credential;
+use ichor_core::config::credential::Credential;
 use ichor_crds::{TalosCluster, TalosConfigPatch};
 use kube::{Api, Client, ResourceExt as _};
 use serde_saphyr::SerializerOptions;

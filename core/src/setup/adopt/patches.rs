@@ -1,9 +1,10 @@
 //! Groups the settings of adopted machines into patches. Each setting is written once: for the
 //! cluster, for a role, for a list of machines, or in the patch of one machine.
 
-use super::secrecy::{Credential, Reason, SecretText};
+use super::secrecy::{Reason, SecretText};
 use super::topics::{self, DELETIONS, LINKS, Reach, Topic};
 use super::{Described, Input};
+use crate::config::credential::Credential;
 use ichor_crds::{
     ADOPTED, LocalReference, MachineRole, MachineTarget, PatchSecretRef, TalosCluster,
     TalosConfigPatch, TalosConfigPatchSpec, TalosMachine, node_name,

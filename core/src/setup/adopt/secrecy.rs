@@ -4,12 +4,7 @@
 //! a wider rule, because nobody has read the texts that it takes from machines: in case of doubt,
 //! the text goes into a Secret.
 
-mod credential;
-
-pub use credential::{
-    Credential, CredentialKind, has_encoded_key, has_private_key, is_placeholder,
-};
-
+use crate::config::credential::{Credential, CredentialKind, may_be_random};
 use ichor_crds::{PatchSecretRef, TalosConfigPatchSpec};
 use ichor_machineconfig::{
     Allowed, Circumstances, Concealed, Patch, Secrecy, Setting, derive, sample,
@@ -182,10 +177,6 @@ fn looks_like_credential(comment: &str) -> bool {
 fn has_login(word: &str) -> bool {
     word.split_once('@')
         .is_some_and(|(user, _)| user.contains(':'))
-}
-
-fn may_be_random(word: &str) -> bool {
-    word.len() >= 6 && word.contains(|character: char| character.is_ascii_digit())
 }
 
 #[cfg(test)]

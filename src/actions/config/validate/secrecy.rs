@@ -3,7 +3,7 @@
 //! The values themselves are checked, because a `sops` block proves nothing. If its rule matches no
 //! field, SOPS adds the block, encrypts nothing, and reports success.
 
-use ichor_core::setup::adopt::secrecy::{Credential, has_encoded_key, is_placeholder};
+use ichor_core::config::credential::{Credential, has_encoded_key, is_placeholder};
 use serde_json::Value;
 
 pub(super) const NOT_ENCRYPTED: &str =

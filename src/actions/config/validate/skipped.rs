@@ -4,7 +4,7 @@
 use super::document::{self, Document};
 use super::report::{Problem, Severity};
 use super::secrecy::{self, IN_ANNOTATION, MISSED_BY_SOPS, NOT_ENCRYPTED, is_encrypted};
-use ichor_core::setup::adopt::secrecy::{Credential, has_private_key};
+use ichor_core::config::credential::{Credential, has_private_key};
 use ichor_crds::GROUP;
 use serde_json::Value;
 

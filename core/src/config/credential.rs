@@ -4,7 +4,6 @@
 //! credential, a private key, or a password in a URL. Comments, variables and values that SOPS has
 //! encrypted are not credentials.
 
-use super::may_be_random;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use ichor_crds::text::bounded;
@@ -162,6 +161,11 @@ pub fn has_private_key(line: &str) -> bool {
             is_value && rest.contains("PRIVATE KEY") && !rest.contains("ENCRYPTED")
         });
     has_age_identity || begins_plain_pem_key
+}
+
+/// Whether a word is long enough to be generated, and has a digit.
+pub(crate) fn may_be_random(word: &str) -> bool {
+    word.len() >= 6 && word.contains(|character: char| character.is_ascii_digit())
 }
 
 /// Whether a value is not the secret itself: it is empty or encrypted, or a tool replaces it.
