@@ -86,6 +86,8 @@ pub const NEEDS_MANUAL_ACTION: &str = "NeedsManualAction";
 pub const POWERED_OFF: &str = "PoweredOff";
 /// The reason of a machine, patch or storage that waits only for a worker that is off on purpose. Flux and Argo CD need not wait for it.
 pub const MACHINE_OFF: &str = "MachineOff";
+/// A TalosConfigPatch is ready, but some of its machines are not. Only present while it is true.
+pub const MACHINES_NOT_READY: &str = "MachinesNotReady";
 /// Since a change of its servers, no name server or no time server of a TalosMachine responds. Only present while it is true.
 pub const SERVERS_UNREACHABLE: &str = "ServersUnreachable";
 /// A TalosMachine has staged a change that has failed on another machine. Only present while it is true.

@@ -134,9 +134,21 @@ pub struct TalosConfigPatchStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 128))]
     pub secret_version: Option<String>,
-    /// Conditions. "Ready" is true if the patch applies to the configuration of every target machine.
+    /// Whether the target machines have stayed healthy with the current spec. From then on, "Ready" does not depend on their health.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub has_worked: Option<bool>,
+    /// Last spec.patch that has worked, to undo an edit. Absent if that text has a credential or exceeds 64 KiB, and with spec.secretRef.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = TalosConfigPatchStatus::LAST_WORKING_PATCH_MAX))]
+    pub last_working_patch: Option<String>,
+    /// Conditions. "Ready" is true if every target machine has the patch.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
+}
+
+impl TalosConfigPatchStatus {
+    /// Maximum size of `last_working_patch` in bytes. The API server stores objects of at most 1.5 MiB.
+    pub const LAST_WORKING_PATCH_MAX: usize = 65_536;
 }

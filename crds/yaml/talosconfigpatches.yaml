@@ -208,9 +208,7 @@ spec:
                 format: int32
                 type: integer
               conditions:
-                description: >-
-                  Conditions. "Ready" is true if the patch applies to the configuration of every
-                  target machine.
+                description: Conditions. "Ready" is true if every target machine has the patch.
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -267,6 +265,17 @@ spec:
                   not.
                 format: int32
                 type: integer
+              hasWorked:
+                description: >-
+                  Whether the target machines have stayed healthy with the current spec. From
+                  then on, "Ready" does not depend on their health.
+                type: boolean
+              lastWorkingPatch:
+                description: >-
+                  Last spec.patch that has worked, to undo an edit. Absent if that text has a
+                  credential or exceeds 64 KiB, and with spec.secretRef.
+                maxLength: 65536
+                type: string
               machines:
                 description: Number of approved machines that match the target.
                 format: int32

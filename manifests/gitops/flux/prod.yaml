@@ -54,6 +54,7 @@ spec:
       (c.reason == 'OutsideMaintenanceWindow' && status.conditions.exists(h, h.type == 'Healthy' && h.status == 'True'))))
   - apiVersion: ichor.maesh.dev/v1alpha1
     kind: TalosConfigPatch
+    inProgress: status.conditions.exists(c, c.type == 'MachinesNotReady')
     failed: status.conditions.exists(c, c.type == 'Stalled' || (c.type == 'Ready' && c.reason == 'RenderFailed'))
     current: status.conditions.exists(c, (c.type == 'Ready' && c.status == 'True') || c.reason in ['OutsideMaintenanceWindow', 'MachineOff'])
   - apiVersion: ichor.maesh.dev/v1alpha1

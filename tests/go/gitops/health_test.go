@@ -47,6 +47,8 @@ func TestHealthOfBothTools(t *testing.T) {
 		{"TalosMachine", "Ready=False/RenderFailed", "Failed", "Degraded"},
 		{"TalosMachine", "Ready=False/DryRunFailed", "Failed", "Degraded"},
 		{"TalosMachine", "Ready=False/ReasonOfALaterRelease", "InProgress", "Degraded"},
+		{"TalosConfigPatch", "Ready=True/Ready", "Current", "Healthy"},
+		{"TalosConfigPatch", "Ready=True/Ready MachinesNotReady=True/MachinesNotReady", "InProgress", "Healthy"},
 		{"TalosConfigPatch", "Ready=False/Waiting Reconciling=True/Waiting", "InProgress", "Healthy Waiting: text"},
 		{"TalosConfigPatch", "Ready=False/Waiting Waiting=True/MachineOff", "Current", "Healthy"},
 		{"TalosConfigPatch", "Ready=False/Waiting Waiting=True/OutsideMaintenanceWindow", "Current", "Healthy"},

@@ -5,6 +5,7 @@ pub mod hostnames;
 pub mod reach;
 #[cfg(test)]
 mod tests;
+mod worked;
 
 use crate::HasConditions as _;
 use crate::common::text::listed;
@@ -14,7 +15,7 @@ use crate::last_change::failed_patches;
 use crate::machines::{Stored, configures_machines, is_left_off};
 use crate::talos::membership::{is_in_maintenance, ready};
 use ichor_crds::conditions::{
-    CHANGE_FAILED, MACHINE_OFF, NEEDS_REBOOT, READY, WAITING, machine as reason,
+    CHANGE_FAILED, MACHINE_OFF, MACHINES_NOT_READY, NEEDS_REBOOT, READY, WAITING, machine as reason,
 };
 use ichor_crds::{
     TalosCluster, TalosConfigPatch, TalosConfigPatchStatus, TalosMachine, TalosStorage, condition,
@@ -98,7 +99,7 @@ pub fn report_with_secret(
         status.conditions = conditions;
         status
             .conditions
-            .retain(|condition| condition.type_ != WAITING);
+            .retain(|condition| ![WAITING, MACHINES_NOT_READY].contains(&condition.type_.as_str()));
         condition(
             &mut status.conditions,
             READY,
@@ -143,12 +144,21 @@ pub fn report(
     if is_current && is_used && failure.is_none() && seen.iter().any(is_unread) {
         return status;
     }
-    let mut pending: Vec<_> = seen
+    worked::record(&mut status, patch, seen, is_used && failure.is_none());
+    let unready: Vec<_> = seen
         .iter()
         .filter(|target| !is_ready_with_patch(target, patch))
-        .map(|target| target.machine.label())
         .collect();
-    pending.sort_unstable();
+    // Until the patch has worked, it may be the reason why a machine is not ready. Afterwards it
+    // waits only for machines that lack it.
+    let pending = if status.has_worked == Some(true) {
+        let all_had_it = is_current && status.configured_machines == machines;
+        seen.iter()
+            .filter(|target| lacks_patch(target, patch, all_had_it))
+            .collect()
+    } else {
+        unready.clone()
+    };
     let name = &patch.spec.cluster_ref.name;
     let (reason, text) = match cluster.map(configures_machines) {
         None => (
@@ -172,7 +182,7 @@ pub fn report(
         }
         Some(true) => (
             WAITING,
-            format!("{}: {}", why_pending(patch, seen), listed(&pending)),
+            format!("{}: {}", why_pending(patch, seen), list_labels(&pending)),
         ),
     };
     let text = match typo_warning(&patch.spec).or_else(|| empty_item_warning(&patch.spec)) {
@@ -194,16 +204,48 @@ pub fn report(
     status.configured_machines = i32::try_from(configured).ok().max(earlier);
     status.observed_generation = generation;
     status.machines = machines;
-    status.applied_machines = i32::try_from(seen.len() - pending.len()).ok();
+    status.applied_machines = i32::try_from(seen.len() - unready.len()).ok();
     let conditions = &mut status.conditions;
     let ready = reason == READY;
     condition(conditions, READY, ready, reason, &text, generation, now);
-    let waiting = seen
+    let waiting = unready
         .iter()
-        .filter(|target| is_current && reason == WAITING && !is_ready_with_patch(target, patch))
+        .filter(|_| is_current && reason == WAITING)
         .map(|target| &target.machine);
     set_waiting_condition(conditions, waiting, generation, now);
+    let unready_for_other_causes = if ready { unready.as_slice() } else { &[] };
+    set_machines_not_ready(conditions, unready_for_other_causes, generation, now);
     status
+}
+
+/// Sets or removes the condition `MachinesNotReady`. The TalosMachines may not be in Git, so Flux
+/// needs it to wait for a sick machine, or for a change that no patch has, such as a deletion.
+fn set_machines_not_ready(
+    conditions: &mut Vec<Condition>,
+    unready: &[&Seen],
+    generation: Option<i64>,
+    now: Timestamp,
+) {
+    let machines = unready.iter().map(|target| &target.machine);
+    if unready.is_empty() || describe_planned_wait(machines).is_some() {
+        conditions.retain(|condition| condition.type_ != MACHINES_NOT_READY);
+        return;
+    }
+    let text = format!(
+        "these machines have the patch, but are not ready: {}",
+        list_labels(unready)
+    );
+    let kind = MACHINES_NOT_READY;
+    condition(conditions, kind, true, kind, &text, generation, now);
+}
+
+fn list_labels(targets: &[&Seen]) -> String {
+    let mut labels: Vec<_> = targets
+        .iter()
+        .map(|target| target.machine.label())
+        .collect();
+    labels.sort_unstable();
+    listed(&labels)
 }
 
 /// Describes the failure of a part of the patch on a machine. The patch repeats this failure
@@ -250,46 +292,74 @@ pub(super) fn set_waiting_condition<'a>(
     generation: Option<i64>,
     now: Timestamp,
 ) {
-    let (off, running): (Vec<_>, Vec<_>) = lacking.partition(|machine| is_left_off(machine));
+    match describe_planned_wait(lacking) {
+        Some((reason, text)) => {
+            condition(conditions, WAITING, true, reason, text, generation, now);
+        }
+        None => conditions.retain(|condition| condition.type_ != WAITING),
+    }
+}
+
+/// Returns a reason and a message if all of these machines are off on purpose, or wait for a
+/// maintenance window.
+fn describe_planned_wait<'a>(
+    machines: impl Iterator<Item = &'a Stored>,
+) -> Option<(&'static str, &'static str)> {
+    let (off, running): (Vec<_>, Vec<_>) = machines.partition(|machine| is_left_off(machine));
     let is_scheduled = |machine: &&Stored| {
         ready(machine).is_some_and(|ready| ready.reason == reason::OUTSIDE_WINDOW)
     };
-    let (reason, text) = if running.is_empty() && !off.is_empty() {
-        (MACHINE_OFF, "the remaining machines are off")
+    if running.is_empty() && !off.is_empty() {
+        Some((MACHINE_OFF, "the remaining machines are off"))
     } else if !running.is_empty() && running.iter().all(is_scheduled) {
-        (
+        Some((
             reason::OUTSIDE_WINDOW,
             "the remaining machines wait for a maintenance window",
-        )
+        ))
     } else {
-        conditions.retain(|condition| condition.type_ != WAITING);
-        return;
-    };
-    condition(conditions, WAITING, true, reason, text, generation, now);
+        None
+    }
 }
 
 /// Whether a machine is known to have the current patch. The machine must be ready, because
 /// otherwise it may have drifted, or may still need a reboot.
 fn is_ready_with_patch(seen: &Seen, patch: &TalosConfigPatch) -> bool {
+    is_ready(&seen.machine) && has_applied_patch(seen, patch)
+}
+
+/// Whether the configuration that a machine's status names as applied has the current patch.
+fn has_applied_patch(seen: &Seen, patch: &TalosConfigPatch) -> bool {
     let (Some(verified), Some(status)) = (&seen.verified, &seen.machine.status) else {
         return false;
     };
-    is_ready(&seen.machine)
-        && status.applied_hash.as_deref().map(short_hash) == Some(verified.configuration)
+    status.applied_hash.as_deref().map(short_hash) == Some(verified.configuration)
         && verified.revisions.contains(&revision(patch))
 }
 
 /// Whether a machine has run the current patch, and has not drifted since. Unlike
 /// [`is_ready_with_patch`], this includes a machine that is unhealthy or waits for a later change.
 fn runs_patch(seen: &Seen, patch: &TalosConfigPatch) -> bool {
-    let has_drifted =
-        ready(&seen.machine).is_some_and(|ready| ready.reason == reason::NODE_DRIFTED);
-    !has_drifted
-        && !is_in_maintenance(&seen.machine)
+    !has_lost_configuration(&seen.machine)
         && seen
             .verified
             .as_ref()
             .is_some_and(|verified| verified.revisions.contains(&revision(patch)))
+}
+
+/// Whether a machine does not run the current patch. A new leader cannot verify a machine that is
+/// down or whose next change waits. It then trusts the last report, if `all_had_it` there.
+fn lacks_patch(seen: &Seen, patch: &TalosConfigPatch, all_had_it: bool) -> bool {
+    if seen.verified.is_none() && all_had_it {
+        has_lost_configuration(&seen.machine)
+    } else {
+        !runs_patch(seen, patch)
+    }
+}
+
+/// Whether a machine has drifted, or was reset.
+fn has_lost_configuration(machine: &TalosMachine) -> bool {
+    ready(machine).is_some_and(|ready| ready.reason == reason::NODE_DRIFTED)
+        || is_in_maintenance(machine)
 }
 
 fn is_ready(machine: &TalosMachine) -> bool {

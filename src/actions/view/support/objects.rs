@@ -18,10 +18,11 @@ use serde_json::Value;
 const LOG_TAIL_LINES: i64 = 20_000;
 /// The fields that are left out of the archive, because they may contain passwords or repeat a
 /// field that does.
-const OMITTED_FIELDS: [&str; 3] = [
+const OMITTED_FIELDS: [&str; 4] = [
     "/metadata/managedFields",
     "/spec/patch",
     "/spec/cni/cilium/values",
+    "/status/lastWorkingPatch",
 ];
 
 /// Adds one file for each kind, and the logs. Anything that cannot be read is noted in `problems`.
@@ -159,8 +160,7 @@ mod tests {
     fn only_the_annotations_of_ichor_stay() {
         let annotations =
             json!({"kapp.k14s.io/original": "password", "ichor.maesh.dev/retry": "true"});
-        let mut object =
-            json!({"metadata": {"annotations": annotations}, "spec": {"patch": "password"}});
+        let mut object = json!({"metadata": {"annotations": annotations}, "spec": {"patch": "password"}, "status": {"lastWorkingPatch": "password"}});
         super::leave_out_secrets(&mut object);
         assert!(!object.to_string().contains("password"), "{object}");
         assert_eq!(

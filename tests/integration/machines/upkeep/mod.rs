@@ -255,6 +255,14 @@ async fn a_patch_and_drift_are_applied_without_a_reboot() -> Result<()> {
     cluster.patch(&sysctl("vm.first")).await?;
     cluster.all_have("vm.first").await?;
     cluster.patch_is_reported().await?;
+    let patches: Api<TalosConfigPatch> =
+        Api::namespaced(ground().await?.plane.client().await?, NAMESPACE);
+    let kept = eventually("the last working text", async || {
+        let status = patches.get("kept").await?.status;
+        Ok(status.and_then(|status| status.last_working_patch))
+    })
+    .await?;
+    ensure_eq!(kept, sysctl("vm.first"));
     cluster.has_reason(&worker, CONVERGED).await?;
 
     let config = worker.config().context("a configuration")?;
