@@ -17,6 +17,7 @@ use ichor_core::cluster::database::format_rounded;
 use ichor_core::cluster::skew::Running;
 use ichor_core::common::requester::user_name;
 use ichor_core::operations::{Request, step_label};
+use ichor_core::overview::operation::is_paused_on;
 use ichor_core::overview::{
     Assessment, DELAYED, Dialog, FailedChange, Inventory, Item, Level, SCHEDULED, Standing, Step,
     UNCONFIRMED, WORKING, awaits_approval, cause_log,
@@ -347,6 +348,8 @@ pub fn operation(operation: &TalosOperation) -> Summary {
         end_time: time(entry.completed_at.as_ref().or(entry.stopped_at.as_ref())),
         failed: entry.failed == Some(true),
         not_asked: operation::is_passed_over(operation, entry),
+        paused: is_paused_on(operation, entry),
+        cordoned: entry.cordoned == Some(true),
         ..api::OperationMachine::default()
     });
     let request = Request::of(&operation.spec);
@@ -440,6 +443,7 @@ pub fn backup(object: &ichor_crds::TalosEtcdBackup) -> Summary {
         restore_command: visible(&backup::direct_restore_command(object)),
         next_time: time(status.next_schedule_time.as_ref()),
         in_claim: spec.destination.volume.is_some(),
+        suspended: spec.suspend == Some(true),
         ..api::Backup::default()
     })
 }

@@ -76,10 +76,31 @@ test("after a failed change, the first button of each page leads to the revert",
   expect(kubectl("get taloscluster prod -o jsonpath={.spec.accept}")).toBe("");
 
   // Deleting a patch that was edited would also remove the settings that have worked.
-  create("TalosConfigPatch", "edited", {
-    spec: { clusterRef: { name: "prod" }, patch: "machine: {kubelet: {extraConfig: {maxPod: 201}}}" },
-  });
-  kubectl('patch talosconfigpatch edited --type=merge -p {"spec":{"priority":7}}');
+  const working = "machine: {kubelet: {extraConfig: {maxPods: 201}}}";
+  const edited = () => JSON.parse(kubectl("get talosconfigpatch edited -o json"));
+  create("TalosConfigPatch", "edited", { spec: { clusterRef: { name: "prod" }, priority: 7, patch: working } });
+  await expect.poll(() => edited().status?.lastWorkingPatch).toBe(working);
+  kubectl("patch talosconfigpatch edited --type=merge -p", { spec: { patch: "machine: {kubelet: {extraArgs: {no-such-flag: a}}}" } });
+  await expect(note.getByRole("link", { name: "Show the error" })).toHaveAttribute("href", /log=kubelet/);
+  await follow(page.getByRole("navigation"), "Machines");
+  await page.getByLabel("Search").fill("healthy held");
+  await expect(page.getByRole("row")).toHaveText([/Name/, /Healthy, held/, /Healthy, held/]);
   await follow(note, "Edit patch edited");
   await expect(page).toHaveURL(`${local.url}/patches/edited`);
+
+  const restore = page.getByRole("button", { name: "Restore the last working text" });
+  await expect(restore).toBeVisible();
+  await inspect(page, "failed-edit");
+  kubectl("label talosconfigpatch edited kustomize.toolkit.fluxcd.io/name=apps");
+  await page.reload();
+  await expect(page.getByText("Flux manages this patch. To undo its last edit, revert the commit.")).toBeVisible();
+  await expect(restore).toHaveCount(0);
+  kubectl("label talosconfigpatch edited kustomize.toolkit.fluxcd.io/name-");
+  await page.reload();
+  await restore.click();
+  await expect(page.getByLabel("Differences")).toContainText("no-such-flag");
+  for (const question of await page.getByLabel("Type edited").all()) await question.fill("edited");
+  await press(dialog(page), "Restore");
+  await expect(note).toHaveCount(0);
+  expect(edited().spec).toMatchObject({ priority: 7, patch: working });
 });

@@ -111,6 +111,8 @@ test("the overview leads to what runs now and tonight", async ({ alice: page }) 
   await expect(page.getByRole("link", { name: "prod-worker-1 Rebooting" })).toBeVisible();
   await expect(page.getByText("In progress").first()).toBeVisible();
   await inspect(page, "cluster-running");
+  await follow(page, "prod-worker-1 Rebooting");
+  await expect(page.getByText("Rebooting. Live readings appear when the machine responds.")).toBeVisible();
   await follow(page, "Overview");
   await follow(section(page, "prod"), /^Reboot$/);
   await machine("worker-1", "finish-boot");
@@ -180,6 +182,25 @@ test("a reboot that has not begun names its machines before it is resumed", asyn
   kubectl("delete talosoperation later");
 });
 
+test("a reboot that is paused in its drain says that the Node stays cordoned", async ({ alice: page, local }) => {
+  const labels = { app: "stuck" };
+  const pod = { nodeName: "prod-worker-1", containers: [{ name: "stuck", image: "stuck" }] };
+  const owner = { apiVersion: "apps/v1", kind: "ReplicaSet", name: "stuck", uid: "1", controller: true };
+  const metadata = { name: "stuck", labels, finalizers: ["example.com/stuck"], ownerReferences: [owner] };
+  create("Pod", "stuck", { metadata, spec: pod }, "v1");
+  create("TalosOperation", "halted", { spec: { clusterRef: { name: "prod" }, kind: "reboot", node: { name: "prod-worker-1" } } });
+  await page.goto(`${local.url}/operations/halted`);
+  const row = page.getByRole("row", { name: "prod-worker-1" });
+  await expect(row).toContainText("Draining");
+  await expect.poll(() => kubectl("get node prod-worker-1 -o jsonpath={.spec.unschedulable}")).toBe("true");
+  await press(page, "Pause");
+  await expect(row).toContainText("Paused, cordonedIts Node stays cordoned");
+  kubectl("patch pod stuck --type=merge -p", { metadata: { finalizers: null } });
+  kubectl("delete pod stuck --force --ignore-not-found");
+  kubectl("delete talosoperation halted");
+  await expect.poll(() => kubectl("get node prod-worker-1 -o jsonpath={.spec.unschedulable}")).toBe("");
+});
+
 test("the resume of a reset says what it wipes", async ({ alice: page, local }) => {
   const node = { name: "prod-worker-1", confirm: "prod-worker-1" };
   create("TalosOperation", "forgotten", { spec: { clusterRef: { name: "prod" }, kind: "reset", paused: true, node } });
@@ -210,7 +231,7 @@ test("a cluster is shut down by keyboard, and powered on", async ({ alice: page 
 });
 
 test("a failing backup waits for a person, and takes a snapshot on request", async ({ alice: page }) => {
-  const destination = (claimName) => ({ destination: { volume: { claimName } } });
+  const stored = () => JSON.parse(kubectl("get talosetcdbackup nightly -o json")).spec;
   await press(section(page, "Waiting for you"), "Create backup");
   await page.getByLabel("Store the snapshots in").selectOption("claim");
   await page.getByLabel(/^PVC/).fill("typo");
@@ -227,9 +248,30 @@ test("a failing backup waits for a person, and takes a snapshot on request", asy
   await expect(page.getByRole("heading", { name: "nightly" })).toBeVisible();
   await follow(page, "Cluster");
   await expect(section(page, "Next")).toContainText("Backup nightly");
-  await follow(page, "Open: Backup nightly: claim not mounted");
+  const task = page.getByRole("link", { name: "Open: Backup nightly: claim not mounted" });
+  await expect(task).toBeVisible();
+  await press(page, "Upgrade");
+  await page.getByLabel("Version").selectOption("v1.14.3");
+  await press(page, "Review");
+  await expect(dialog(page)).toContainText("Correct, suspend or delete backup nightly");
+  await press(page, "Close the dialog");
+  await task.click();
   await expect(page.getByText("backups.claims")).toBeVisible();
-  kubectl("patch talosetcdbackup nightly --type=merge -p", { spec: destination("nfs") });
+  await choose(page, "Suspend backup", "More for nightly");
+  await expect(dialog(page)).toContainText("Upgrades no longer wait for it");
+  await press(dialog(page), "Suspend");
+  await expect(section(page, "nightly")).toContainText(", suspended");
+  await expect(dialog(page)).toHaveCount(0);
+  const suspended = stored();
+  await choose(page, "Edit backup", "More for nightly");
+  await page.getByLabel(/^PVC/).fill("nfs");
+  await press(page, "Review");
+  await press(dialog(page), "Save");
+  await expect(dialog(page)).toHaveCount(0);
+  expect(stored()).toEqual({ ...suspended, suspend: true, destination: { volume: { claimName: "nfs" } } });
+  await choose(page, "Resume backup", "More for nightly");
+  await press(dialog(page), "Resume");
+  await expect(section(page, "nightly")).toContainText(", next on");
   await press(page, "Back up now");
   await expect(page.getByText(/^nightly-.*snap\.zst$/).first()).toBeVisible();
   await expect(page.getByText("in the cluster that it protects")).toBeVisible();
@@ -237,7 +279,12 @@ test("a failing backup waits for a person, and takes a snapshot on request", asy
   await inspect(page, "backups");
   await choose(page, "Restore", "More for nightly");
   await expect(dialog(page).getByRole("group", { name: "Command" })).toContainText(/ichor backup restore --from .* --snapshot nightly-/);
-  kubectl("delete talosetcdbackup nightly");
+  await press(page, "Close the dialog");
+  await expect(dialog(page)).toHaveCount(0);
+  await choose(page, "Delete backup", "More for nightly");
+  await page.getByLabel("Type nightly").fill("nightly");
+  await press(dialog(page), "Delete backup");
+  await expect(page.getByText("No backups")).toBeVisible();
 });
 
 test("a patch shows its diff, and a stale form overwrites nothing", async ({ alice: page }) => {
@@ -390,6 +437,9 @@ test("an orphan is reclaimed and approved again", async ({ alice: page }) => {
   await press(page, "Approve");
   const { fingerprint, disk, resets } = await machine("orphan-1");
   expect(resets).toBe(1);
+  await page.getByLabel("Host name").fill("Back_Again");
+  await press(page, "Review");
+  await expect(page.getByRole("alert")).toContainText('Hostname "Back_Again": must be');
   await page.getByLabel("Host name").fill("back-again");
   await inspect(page, "approve");
   await press(page, "Review");

@@ -31,5 +31,7 @@ pub use listing::{
 };
 pub use place::{is_inside, prefix};
 pub use record::{KEYS_NOT_RUNNING, KEYS_UNCHECKED, Record, RecordedKeys};
-pub use schedule::{SnapshotNeed, due, is_requested, snapshot_before_end, snapshot_before_start};
+pub use schedule::{
+    SnapshotNeed, due, is_requested, snapshot_before_end, snapshot_before_start, snapshot_warning,
+};
 pub use status::{Problem, SNAPSHOTS_MAX, notices, report};

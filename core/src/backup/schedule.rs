@@ -7,7 +7,8 @@ use crate::operations::{Kind, SnapshotTime};
 use ichor_crds::conditions::backup::SNAPSHOT_FAILED;
 use ichor_crds::conditions::{READY, operation::AWAITING_SNAPSHOT};
 use ichor_crds::{
-    BACKUP_NOW, MachineOperationPhase, SnapshotCause, TalosEtcdBackup, TalosOperation, YES,
+    BACKUP_NOW, MachineOperationPhase, SnapshotCause, TalosEtcdBackup, TalosOperation,
+    TalosOperationSpec, YES,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::{Timestamp, tz::TimeZone};
@@ -149,6 +150,21 @@ pub fn snapshot_before_end<'a>(
         None if active.is_empty() => SnapshotNeed::Nothing,
         None => request_snapshot(active),
     }
+}
+
+/// Warns that an operation will wait for a snapshot, because every backup that could take one fails.
+pub fn snapshot_warning(spec: &TalosOperationSpec, backups: &[&TalosEtcdBackup]) -> Option<String> {
+    if matches!(Kind::of(spec).snapshot, SnapshotTime::Never) {
+        return None;
+    }
+    let failures: Option<Vec<_>> = active_backups(&spec.cluster_ref.name, backups)
+        .into_iter()
+        .map(|backup| Some((backup.name_any(), &unready_condition(backup)?.message)))
+        .collect();
+    let (name, why) = failures?.into_iter().next()?;
+    Some(format!(
+        "the operation will wait for a snapshot of etcd. Correct, suspend or delete backup {name}, which fails: {why}"
+    ))
 }
 
 /// Returns the backups of a cluster that are not suspended.

@@ -494,6 +494,30 @@ fn an_upgrade_waits_for_one_recent_snapshot_before_its_first_change() {
 }
 
 #[test]
+fn a_review_warns_if_no_backup_can_take_its_snapshot() {
+    let fails = json!({"conditions": failing("ClaimNotMounted")});
+    let broken = backup(&json!({}), &fails);
+    let suspended = backup(&json!({"suspend": true}), &fails);
+    let of_other = backup(&json!({"clusterRef": {"name": "lab"}}), &fails);
+    let working = backup(&json!({}), &json!({}));
+    for (kind, backups, want) in [
+        ("talosUpgrade", vec![&broken], true),
+        ("kubernetesUpgrade", vec![&suspended, &broken], true),
+        ("talosUpgrade", vec![&broken, &working], false),
+        ("talosUpgrade", vec![&suspended, &of_other], false),
+        ("rollingReboot", vec![&broken], false),
+    ] {
+        let name = kind.replace("rollingReboot", "reboot");
+        let spec =
+            json!({"clusterRef": {"name": "prod"}, "kind": name, kind: {"version": "v1.0.0"}});
+        let warning = snapshot_warning(&serde_json::from_value(spec).expect("a spec"), &backups);
+        let names_cause =
+            warning.map(|text| text.ends_with("nightly, which fails: the disk is full"));
+        assert_eq!(names_cause, want.then_some(true), "{kind} {backups:?}");
+    }
+}
+
+#[test]
 fn a_store_in_the_cluster_is_recognised_by_its_address() {
     let (cluster, machine) = (
         snapshot(OperationKind::Reboot).cluster.expect("a cluster"),

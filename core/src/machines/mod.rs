@@ -31,7 +31,7 @@ pub(crate) use change::reboot::reboot_since;
 pub(crate) use change::servers::{needs_server_baseline, needs_server_check};
 pub use change::settings::first_settings_record;
 pub(crate) use change::tries::risks_only_kubelet;
-pub(crate) use change::tries::{may_miss_try, tried_address};
+pub(crate) use change::tries::{changes_kubelet, may_miss_try, tried_address};
 pub use change::tries::{tries_api_server, tries_kubelet};
 pub(crate) use change::verdict::{needs_failed_patches, needs_render};
 pub(crate) use conditions::derive_conditions;

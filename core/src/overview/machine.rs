@@ -10,9 +10,10 @@ use crate::common::text::listed;
 use crate::earlier::change::has_only_failed_try;
 use crate::git::tools::Tool;
 use crate::last_change::{
-    ChangeState, failed_patches, has_failed_check, reboot_record, staged_record, unsafe_to_reboot,
+    ChangeState, Failure, failed_patches, has_failed_check, reboot_record, staged_record,
+    unproven_content, unsafe_to_reboot,
 };
-use crate::machines::{LONG_WAITS, is_left_off, staged_warning};
+use crate::machines::{LONG_WAITS, changes_kubelet, is_left_off, staged_warning};
 use crate::operations::preflight::is_about_to_need_reboot;
 use crate::talos::calls::installation_on;
 use crate::talos::membership::{
@@ -379,7 +380,16 @@ pub fn awaits_approval(machine: &TalosMachine) -> bool {
 /// Returns the name of the Talos log that has the cause of a machine's fault, if the status shows
 /// which log that is.
 pub fn cause_log(machine: &TalosMachine) -> Option<&'static str> {
-    has_failed_check(machine).then_some("controller-runtime")
+    if has_failed_check(machine) {
+        return Some("controller-runtime");
+    }
+    match ChangeState::of(machine).failure()? {
+        Failure::Unhealthy | Failure::Undone => {
+            changes_kubelet(&unproven_content(machine)?).then_some("kubelet")
+        }
+        // The machine does not respond, so its logs cannot be read.
+        Failure::Lost => None,
+    }
 }
 
 /// Returns the state of a machine according to its own object, without regard to operations or

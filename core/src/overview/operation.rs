@@ -10,7 +10,10 @@ use crate::operations::steps::pull;
 use crate::operations::{PAUSE_REASONS, Request, manual_action, was_withdrawn};
 use ichor_crds::conditions::operation::COMPLETED;
 use ichor_crds::conditions::{COMPLETE, PULL_KEEPS_FAILING, SHUTDOWN, WAITING};
-use ichor_crds::{OperationPhase, RETRY, TalosOperation, YES, is_copied};
+use ichor_crds::{
+    MachineOperationPhase, MachineOperationStatus, OperationPhase, RETRY, TalosOperation, YES,
+    is_copied,
+};
 use kube::ResourceExt as _;
 
 /// The state of an operation for a person.
@@ -99,6 +102,16 @@ pub fn outside_pause(operation: &TalosOperation) -> Option<Impasse<'_>> {
         return None;
     }
     impasse(operation).filter(|impasse| PAUSE_REASONS.contains(&impasse.reason))
+}
+
+/// Whether a pause has stopped an operation in the middle of its work on a machine. A request that
+/// is recorded is followed to its end, even in a pause.
+pub fn is_paused_on(operation: &TalosOperation, entry: &MachineOperationStatus) -> bool {
+    let is_paused = State::of(operation) == State::Paused || outside_pause(operation).is_some();
+    is_paused
+        && entry.phase == MachineOperationPhase::InProgress
+        && entry.recorded_at.is_none()
+        && entry.failed != Some(true)
 }
 
 /// Whether a reboot or an upgrade of Talos has found no machine to work on.
@@ -224,6 +237,33 @@ mod tests {
             });
             let upgrade = serde_json::from_value(upgrade).expect("an operation");
             assert_eq!(word(&upgrade), want);
+        }
+    }
+
+    #[test]
+    fn a_pause_stops_only_a_machine_without_a_recorded_request() {
+        let draining = json!({"name": "a", "phase": "InProgress", "step": "draining"});
+        let rebooting =
+            json!({"name": "a", "phase": "InProgress", "recordedAt": "2026-12-01T00:00:00Z"});
+        for (phase, paused, entry, want) in [
+            ("Paused", true, &draining, true),
+            ("InProgress", true, &draining, false),
+            ("Paused", false, &draining, false),
+            ("Paused", true, &rebooting, false),
+            (
+                "Paused",
+                true,
+                &json!({"name": "a", "phase": "Pending"}),
+                false,
+            ),
+        ] {
+            let operation = operation(phase, None, paused, "");
+            let parsed = serde_json::from_value(entry.clone()).expect("an entry");
+            assert_eq!(
+                is_paused_on(&operation, &parsed),
+                want,
+                "{phase} {paused} {entry}"
+            );
         }
     }
 

@@ -2,6 +2,7 @@
 //! spec.
 
 use crate::actions::text::words;
+use serde_json::Value;
 
 /// The error types that the API server puts between the path of a field and the reason. They are
 /// left out, because the reason already says what is wrong.
@@ -46,6 +47,24 @@ pub fn in_plain_words(text: &str) -> String {
     };
     let colon = if reason.starts_with('"') { "" } else { ":" };
     format!("{before_path}{adjective}{field}{colon} {reason}")
+}
+
+/// Puts the rejected values into the API server's message about an object. For a CEL rule, the API
+/// server quotes the type of the field instead. The object must have no secrets.
+pub fn with_values(text: &str, object: &Value) -> String {
+    const TYPE_AS_VALUE: &str = ": Invalid value: \"string\"";
+    let with_value = |error: &str| {
+        let before = error.strip_suffix(TYPE_AS_VALUE)?;
+        let path = before.rsplit([' ', '\n']).next()?.trim_start_matches('[');
+        let pointer = format!("/{}", path.replace(['.', '['], "/").replace(']', ""));
+        Some(format!(
+            "{before}: Invalid value: {}",
+            object.pointer(&pointer)?
+        ))
+    };
+    text.split_inclusive(TYPE_AS_VALUE)
+        .map(|error| with_value(error).unwrap_or_else(|| error.to_owned()))
+        .collect()
 }
 
 /// Returns the last field of a path in words. A field inside a list keeps the name of the list and
@@ -99,6 +118,23 @@ mod tests {
             ),
         ] {
             assert_eq!(in_plain_words(text), want);
+        }
+    }
+
+    #[test]
+    fn the_value_replaces_its_type() {
+        let object = serde_json::json!({"spec": {"hostname": "Worker_1", "network": {"addresses": ["a", "b"]}}});
+        for (text, want) in [
+            (
+                r#"is invalid: spec.hostname: Invalid value: "string": no"#,
+                r#"is invalid: spec.hostname: Invalid value: "Worker_1": no"#,
+            ),
+            (
+                r#"[spec.network.addresses[1]: Invalid value: "string": no, spec.gone: Invalid value: "string": no]"#,
+                r#"[spec.network.addresses[1]: Invalid value: "b": no, spec.gone: Invalid value: "string": no]"#,
+            ),
+        ] {
+            assert_eq!(with_values(text, &object), want);
         }
     }
 

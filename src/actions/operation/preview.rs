@@ -2,10 +2,11 @@
 //! checks, but reads with the user's permissions.
 
 use super::{planned, readings};
+use crate::actions::api::object;
 use crate::actions::credentials::bundle;
 use crate::actions::text::rows::visible;
 use crate::runtime::clock;
-use ichor_core::MachineExt as _;
+use ichor_core::backup::snapshot_warning;
 use ichor_core::cluster::manifests::restart_warnings;
 use ichor_core::cluster::skew::{Running, preview_warning};
 use ichor_core::cluster::volumes::UNKNOWN;
@@ -15,8 +16,13 @@ use ichor_core::operations::preflight::{self, ConsentEntries, Facts, Finding, Ho
 use ichor_core::operations::steps::Step;
 use ichor_core::operations::steps::removed::unchecked_warning;
 use ichor_core::operations::{Batch, Kind, Procedure, Request};
-use ichor_crds::{ManifestObject, ManifestState, TalosMachine, TalosOperation, TalosOperationSpec};
+use ichor_core::{MachineExt as _, Parsed};
+use ichor_crds::{
+    ManifestObject, ManifestState, TalosEtcdBackup, TalosMachine, TalosOperation,
+    TalosOperationSpec,
+};
 use kube::Client;
+use kube::api::ListParams;
 use std::collections::BTreeMap;
 
 /// What an operation would do.
@@ -145,6 +151,9 @@ pub async fn preview(
     }
     let left_patches = super::left_patches::warning(client, operation).await;
     preview.warnings.extend(left_patches);
+    preview
+        .warnings
+        .extend(backup_warning(client, operation).await);
     if let Some(upgrade) = &spec.talos_upgrade {
         preview.warnings.extend(preview_warning(&upgrade.version));
     }
@@ -202,6 +211,18 @@ pub async fn preview(
     };
     preview.batches = plan.batches.into_iter().map(names_and_steps).collect();
     Ok(preview)
+}
+
+/// Warns of a failing backup for which the operation would wait. A user who may not read backups
+/// gets no warning.
+async fn backup_warning(client: &Client, operation: &TalosOperation) -> Option<String> {
+    let namespace = operation.metadata.namespace.as_deref()?;
+    let stored = object::list::<TalosEtcdBackup>(client, namespace, &ListParams::default())
+        .await
+        .ok()?;
+    let parsed: Vec<Parsed<TalosEtcdBackup>> = stored.iter().filter_map(object::parsed).collect();
+    let backups: Vec<_> = parsed.iter().map(Parsed::object).collect();
+    snapshot_warning(&operation.spec, &backups).map(|text| visible(&text))
 }
 
 /// Returns the entries that a script of this user has to name.

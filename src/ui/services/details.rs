@@ -1,6 +1,6 @@
 //! Reads everything that the web UI shows about one object.
 
-use super::{described, fields};
+use super::{backups, described, fields};
 use crate::actions::api::error::bounded;
 use crate::actions::api::find::{find, find_machine, machines_of};
 use crate::actions::api::gitops;
@@ -19,7 +19,9 @@ use connectrpc::ConnectError;
 use ichor_api::{self as api, GetObjectResponse};
 use ichor_core::MachineExt as _;
 use ichor_crds::text::escape_lines;
-use ichor_crds::{MachineReclaim, TalosCluster, TalosConfigPatch, TalosMachine, TalosOperation};
+use ichor_crds::{
+    MachineReclaim, TalosCluster, TalosConfigPatch, TalosEtcdBackup, TalosMachine, TalosOperation,
+};
 use k8s_openapi::api::core::v1::Event;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::api::ListParams;
@@ -94,17 +96,31 @@ pub async fn read(
         }
         "TalosConfigPatch" => {
             let found: TalosConfigPatch = get(client, namespace, &name).await?;
+            let last_working_text = found
+                .status
+                .as_ref()
+                .and_then(|status| status.last_working_patch.clone())
+                .filter(|text| *text != found.spec.patch);
             GetObjectResponse {
                 text: found.spec.patch.clone(),
+                last_working_text: last_working_text.unwrap_or_default(),
                 digest: digest(&found.spec),
                 patch: summary::patch(&found).into(),
+                ..common_details(client, &found).await
+            }
+        }
+        "TalosEtcdBackup" => {
+            let found: TalosEtcdBackup = get(client, namespace, &name).await?;
+            GetObjectResponse {
+                backup: backups::settings(&found).into(),
+                digest: digest(&found.spec),
                 ..common_details(client, &found).await
             }
         }
         _ => {
             return Err(invalid(
                 "kind",
-                "must be TalosCluster, TalosMachine, TalosOperation, MachineReclaim or TalosConfigPatch",
+                "must be TalosCluster, TalosMachine, TalosOperation, MachineReclaim, TalosConfigPatch or TalosEtcdBackup",
             ));
         }
     })

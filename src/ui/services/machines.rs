@@ -5,6 +5,7 @@ use crate::actions::api::cluster::find_cluster;
 use crate::actions::api::error::ActionError;
 use crate::actions::api::find::{find_machine, find_new_machine};
 use crate::actions::api::object;
+use crate::actions::api::refusal::with_values;
 use crate::actions::machine::approval::{
     self, ApprovalRequest, Installation, MIN_TYPED_CHARS, confirms_fingerprint, hardware_rows,
 };
@@ -17,6 +18,7 @@ use crate::ui::state::Ui;
 use connectrpc::{RequestContext, Response, ServiceRequest, ServiceResult};
 use ichor_api as api;
 use ichor_crds::{Approval, TalosMachine};
+use serde_json::json;
 
 /// The advice for a typed fingerprint that does not match.
 const FINGERPRINT_MISMATCH_ADVICE: &str = "Talos issues a new certificate at each boot, so use the last line \"server certificate issued\" on the console. \
@@ -119,6 +121,10 @@ impl api::MachineService for Ui {
         // the read.
         match object::replace(client, &approved, true).await {
             Err(ActionError::Kube(kube::Error::Api(status))) if status.is_conflict() => {}
+            Err(ActionError::Kube(kube::Error::Api(mut status))) => {
+                status.message = with_values(&status.message, &json!(approved));
+                return Err(failed(kube::Error::Api(status)));
+            }
             dry_run => drop(dry_run.map_err(failed)?),
         }
         // The review shows a placeholder, because the user must read the fingerprint from the

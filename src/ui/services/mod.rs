@@ -12,6 +12,7 @@ mod configuration;
 mod described;
 mod details;
 mod diff;
+mod edit;
 mod fields;
 mod inspection;
 mod machines;

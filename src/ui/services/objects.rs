@@ -16,7 +16,7 @@ use connectrpc::{
     ConnectError, RequestContext, Response, ServiceRequest, ServiceResult, ServiceStream,
 };
 use ichor_api as api;
-use ichor_crds::{MachineReclaim, TalosConfigPatch, TalosOperation};
+use ichor_crds::{MachineReclaim, TalosConfigPatch, TalosEtcdBackup, TalosOperation};
 use kube::ResourceExt as _;
 use kube::api::{DeleteParams, Preconditions};
 
@@ -99,10 +99,17 @@ impl api::ObjectService for Ui {
                 let dialog = patches::deletion_dialog(client, &found).await?;
                 delete_if_confirmed(&user, &found, dialog, &request).await?
             }
+            "TalosEtcdBackup" => {
+                let found: TalosEtcdBackup = details::get(client, &self.namespace, &name).await?;
+                let mut dialog = Dialog::new(&found.uid());
+                dialog.say("This backup takes no more snapshots. Its snapshots stay at the destination, but the web UI can no longer restore them.");
+                dialog.ask_name(Question::name(&name, "delete the backup"));
+                delete_if_confirmed(&user, &found, dialog, &request).await?
+            }
             _ => {
                 return Err(invalid(
                     "kind",
-                    "must be TalosOperation, MachineReclaim or TalosConfigPatch",
+                    "must be TalosOperation, MachineReclaim, TalosConfigPatch or TalosEtcdBackup",
                 ));
             }
         };

@@ -15,7 +15,7 @@ use kube::api::PostParams;
 
 /// The permissions that the buttons of the web UI need. Each entry has a verb, a resource, and the
 /// least privileged role that allows it.
-const PERMISSIONS: [(&str, &str, &str); 16] = [
+const PERMISSIONS: [(&str, &str, &str); 18] = [
     ("create", "talosoperations", "operator"),
     ("patch", "talosoperations", "operator"),
     ("delete", "talosoperations", "operator"),
@@ -25,6 +25,8 @@ const PERMISSIONS: [(&str, &str, &str); 16] = [
     ("patch", "talosclusters", "operator"),
     ("patch", "talosetcdbackups", "operator"),
     ("create", "talosetcdbackups", "admin"),
+    ("update", "talosetcdbackups", "admin"),
+    ("delete", "talosetcdbackups", "admin"),
     ("approve", "talosmachines", "approver"),
     ("approve", "talosaccessrequests", "approver"),
     ("wipe", "talosmachines", "admin"),

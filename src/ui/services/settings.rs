@@ -1,9 +1,9 @@
 //! Changes the system extensions, the maintenance windows and the policies of a cluster.
 
+use super::edit::{concurrent_edit, merge_patch, save};
 use super::fields;
 use crate::access::Factory;
 use crate::actions::api::cluster::{approved_machines, find_cluster};
-use crate::actions::api::error::ActionError;
 use crate::actions::api::{gitops, object};
 use crate::actions::text::rows::visible;
 use crate::ui::dialog::{Dialog, digest};
@@ -17,11 +17,6 @@ use ichor_crds::{
     UpgradePolicy,
 };
 use kube::Client;
-use serde_json::{Value, json};
-
-/// Maximum number of attempts to save a cluster. An attempt fails with a conflict if the controller
-/// writes the status at the same time.
-const SAVE_ATTEMPTS_MAX: usize = 5;
 
 impl api::SettingsService for Ui {
     async fn list_extensions(
@@ -69,7 +64,7 @@ impl api::SettingsService for Ui {
             .map_err(failed)?;
         // `request.base` is the digest of the spec that the user opened. Empty accepts any spec.
         if !request.base.is_empty() && request.base != digest(&stored.spec) {
-            return Err(concurrent_edit());
+            return Err(concurrent_edit(&stored));
         }
         let mut cluster = stored.clone();
         if let Some(extensions) = request.extensions.as_option() {
@@ -166,50 +161,6 @@ fn set_policies(spec: &mut TalosClusterSpec, new: &api::Policies) {
         time_zone: fields::non_empty(&window.time_zone),
     });
     spec.maintenance_windows = windows.collect();
-}
-
-/// Returns a merge patch with only the changed fields. Replacing the whole spec would drop fields
-/// that only a newer Ichor knows.
-fn merge_patch(old: &TalosClusterSpec, new: &TalosClusterSpec) -> Value {
-    let before = json!(old);
-    let after = json!(new);
-    let specs = [&before, &after].into_iter().filter_map(Value::as_object);
-    let keys = specs.flat_map(serde_json::Map::keys);
-    let changed = keys.filter(|key| before[key] != after[key]);
-    let spec: serde_json::Map<_, _> = changed
-        .map(|key| (key.clone(), after[key].clone()))
-        .collect();
-    json!({"spec": spec})
-}
-
-/// Writes the patch, unless the spec has changed since `stored` was read. A conflict that only
-/// comes from a status update is retried.
-async fn save(
-    client: &Client,
-    stored: &TalosCluster,
-    mut patch: Value,
-) -> Result<(), ConnectError> {
-    for _ in 0..SAVE_ATTEMPTS_MAX {
-        let found = object::find(client, stored).await.map_err(failed)?;
-        let is_unchanged = |current: &TalosCluster| {
-            current.metadata.uid == stored.metadata.uid && current.spec == stored.spec
-        };
-        let current = found.filter(is_unchanged).ok_or_else(concurrent_edit)?;
-        patch["metadata"] = json!({"resourceVersion": current.metadata.resource_version});
-        match object::merge(client, stored, patch.clone(), "changing the cluster").await {
-            Err(ActionError::Kube(kube::Error::Api(status))) if status.is_conflict() => {}
-            written => return written.map(drop).map_err(failed),
-        }
-    }
-    Err(ConnectError::unavailable(
-        "The status of the cluster changes all the time, so nothing was saved. Try again.",
-    ))
-}
-
-fn concurrent_edit() -> ConnectError {
-    ConnectError::aborted(
-        "Somebody changed the cluster after you opened this form, so nothing was saved. Close it, and open it again.",
-    )
 }
 
 /// Describes the work that Ichor starts by itself once the new spec is saved.

@@ -17,6 +17,7 @@ import { VersionService } from "./generated/ichor/v1alpha1/versions_pb";
 export * from "./generated/ichor/v1alpha1/inspection_pb";
 export * from "./generated/ichor/v1alpha1/objects_pb";
 export * from "./generated/ichor/v1alpha1/review_pb";
+export type { CreateBackupRequest } from "./generated/ichor/v1alpha1/backups_pb";
 export type { Policies } from "./generated/ichor/v1alpha1/settings_pb";
 export type { GetSessionResponse } from "./generated/ichor/v1alpha1/session_pb";
 

@@ -47,6 +47,7 @@ export function newestFirst(operations: Operation[]): Operation[] {
 /** Returns the badge for the step that a machine has reached in an operation. */
 export function stepOf(machine: OperationMachine, operation: Operation): BadgeContent {
   if (machine.failed && operation.failureReason) return { tone: "failed", label: "Failed" };
+  if (machine.paused) return { tone: "waiting", label: machine.cordoned ? "Paused, cordoned" : "Paused" };
   if (machine.phase === "InProgress") {
     return { tone: operation.failureReason ? "waiting" : "working", label: humanize(machine.stepTitle || "Started") };
   }

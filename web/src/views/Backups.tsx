@@ -1,5 +1,5 @@
-// The page that lists etcd backups with their snapshots, and lets the user take or restore a
-// snapshot.
+// The page that lists etcd backups with their snapshots, and lets the user manage a backup, and
+// take or restore a snapshot.
 
 import { Group, NativeSelect, Stack, Text, TextInput } from "@mantine/core";
 import type { JSX, ReactNode } from "react";
@@ -10,7 +10,8 @@ import { Action, GuardedButton, MoreMenu, type ActionProps } from "../components
 import { Ago, Command, Preformatted } from "../components/Details";
 import { useForm } from "../components/form";
 import { Empty, Failure, Note, Page, Row, Section, Status } from "../components/Page";
-import { backupAction } from "../dialogs/backup";
+import { backupAction, editBackupAction, suspendBackupAction } from "../dialogs/backup";
+import { deleteAction } from "../dialogs/Delete";
 import { StartOperation } from "../dialogs/operations";
 import { asSentence, formatSchedule, formatTime } from "../text";
 
@@ -50,13 +51,17 @@ function BackupSection({ backup }: { backup: Backup }): JSX.Element {
         <Group gap="xs">
           <Status state={state} />
           <GuardedButton label="Back up now" needs={["patch talosetcdbackups"]} busy={busy || backup.busy} onClick={requestSnapshot} />
-          <MoreMenu name={`More for ${name}`} choices={[restore]} />
+          <MoreMenu
+            name={`More for ${name}`}
+            choices={[editBackupAction(name), suspendBackupAction(backup), restore, deleteAction({ kind: "TalosEtcdBackup", name })]}
+          />
         </Group>
       }
     >
       <Stack gap="sm">
         <Text size="sm" c="dimmed">
           Cluster {cluster} · <span title={backup.schedule}>{formatSchedule(backup.cron, backup.timeZone)}</span>
+          {backup.suspended && ", suspended"}
           {backup.nextTime && `, next on ${formatTime(backup.nextTime)}`} · {destination}
         </Text>
         <Failure error={error} />

@@ -93,7 +93,7 @@ function Remedies({ change }: { change: FailedChange }): JSX.Element {
 function ManualStep({ step }: { step: Step }): JSX.Element {
   const { text, command, dialog } = step;
   if (!command) return <Text size="sm">{asSentence(text)}</Text>;
-  const leadIn = dialog === "patch" ? " in the editor on this page, or with" : ":";
+  const leadIn = dialog === "patch" ? " on this page, or with" : ":";
   return (
     <Text size="sm">
       {`${text}${leadIn} `}

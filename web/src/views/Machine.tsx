@@ -21,6 +21,11 @@ import { useVitals, type Vitals } from "./machine/vitals";
 
 const Logs = lazy(() => import("./machine/Logs"));
 
+/** The reasons of a new machine whose services cannot work yet. `Unknown` follows the approval. */
+const JOINING_REASONS = ["Unknown", "AwaitingControlPlane", "Installing", "AwaitingBootstrap", "Bootstrapping", "Joining"];
+/** The reasons of a machine that is expected not to respond for a while. */
+const ABSENT_REASONS = [...JOINING_REASONS, "Starting", "Rebooting", "OperationInProgress"];
+
 export function MachinePage({ name, tab: requestedTab }: { name: string; tab?: string }): JSX.Element {
   const { machines, overview } = useLive();
   const machine = machines.find((candidate) => candidate.name === name);
@@ -46,9 +51,13 @@ export function MachinePage({ name, tab: requestedTab }: { name: string; tab?: s
   // After a failed read, the previous details stay visible as long as the machine still exists.
   const showsError = Boolean(error) && !(machine && details);
   const showsNextStep = isMember && !hasFailedChange && machine.state?.situation !== Situation.WORKING;
+  // A machine that is stuck in one of these steps is no longer reported as in progress.
+  const isInStep = (reasons: string[]): boolean => machine?.state?.health === Health.WORKING && reasons.includes(machine.state.reason);
+  const isAbsent = isInStep(ABSENT_REASONS) && vitals.interruption?.refused === false;
+  const hasFault = hasFailingService(vitals) && !isInStep(JOINING_REASONS);
   // The banner of a failing service includes the stored cause and the next step, because they are
   // usually about the same fault.
-  const showsFault = isLive && currentTab === "overview" && !showsError && Boolean(details) && hasFailingService(vitals);
+  const showsFault = isLive && currentTab === "overview" && !showsError && Boolean(details) && hasFault;
   const showsCauseElsewhere = hasFailedChange || showsFault;
   return (
     <Page
@@ -93,7 +102,7 @@ export function MachinePage({ name, tab: requestedTab }: { name: string; tab?: s
                   nextStep={showsNextStep ? details.next : ""}
                 />
               )}
-              {isLive && <Load vitals={vitals} />}
+              {isLive && (isAbsent ? <Absence machine={machine} /> : <Load vitals={vitals} />)}
               {showsNextStep && !showsFault && <NextStep machine={machine} text={details.next} vitals={vitals} />}
               <div className="columns">
                 <Section title="Details">
@@ -103,7 +112,7 @@ export function MachinePage({ name, tab: requestedTab }: { name: string; tab?: s
               </div>
             </>
           )}
-          {currentTab === "services" && <Services name={name} vitals={vitals} />}
+          {currentTab === "services" && (isAbsent ? <Absence machine={machine} /> : <Services name={name} vitals={vitals} />)}
           {currentTab === "logs" && (
             <Suspense fallback={<Loading />}>
               <Logs name={name} causeSearch={causeSearchOf(details)} failedControllers={details.machine?.failedControllers ?? []} />
@@ -126,6 +135,15 @@ function causeSearchOf({ conditions, machine }: GetObjectResponse): string {
   if (controller && otherControllers.length === 0) return controller;
   const hasControllerWarning = conditions.some(({ type }) => type === "ControllerWarning");
   return controller || hasControllerWarning ? "controller failed" : "";
+}
+
+/** Names the step during which a machine does not respond, in place of the connection error. */
+function Absence({ machine }: { machine?: Machine }): JSX.Element {
+  return (
+    <Note tone="working" role="status">
+      {humanize(machine?.state?.progressText ?? "")}. Live readings appear when the machine responds.
+    </Note>
+  );
 }
 
 /** Tells the user what to do next, with a link to the machine's log if the machine responds. */

@@ -9,7 +9,7 @@ import { Situation, type Machine } from "../api/client";
 import { useLive } from "../api/live";
 import { List } from "../components/Details";
 import { Empty, Page, Status, TextLink } from "../components/Page";
-import { formatCount, formatRole, humanize, nameOf, splitList } from "../text";
+import { formatCount, formatRole, nameOf, splitList, stateLabelOf } from "../text";
 
 const PAGE_SIZE = 50;
 const STATES = [
@@ -38,8 +38,7 @@ function searchTextOf(machine: Machine): string {
     formatRole(machine.role),
     machine.talosVersion,
     machine.kubernetesVersion,
-    humanize(machine.state?.word ?? ""),
-    humanize(machine.state?.reason ?? ""),
+    stateLabelOf(machine.state),
   ]
     .join(" ")
     .toLowerCase();
@@ -78,7 +77,7 @@ export function Machines(): JSX.Element {
         <TextInput
           type="search"
           aria-label="Search"
-          placeholder="Name, address, UUID or version"
+          placeholder="Name, state, address, UUID or version"
           leftSection={<IconSearch size={16} />}
           flex="1 1 16rem"
           {...filter("search")}

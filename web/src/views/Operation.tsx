@@ -139,10 +139,16 @@ function StepCell({ machine, operation }: { machine: OperationMachine; operation
     <>
       <Badge tone={tone}>{label}</Badge>
       <Text size="xs" c="dimmed" maw="28rem">
-        {!repeatsFailure && machine.message}
+        {machine.paused ? describePause(machine) : !repeatsFailure && machine.message}
       </Text>
     </>
   );
+}
+
+/** Says in which state a pause leaves a machine. Its message is from before the pause. */
+function describePause({ cordoned, stepTitle }: OperationMachine): string {
+  const node = cordoned ? "Its Node stays cordoned, and gets no new Pods." : "The operation has not cordoned its Node.";
+  return stepTitle ? `${node} Next step: ${stepTitle}.` : node;
 }
 
 /**

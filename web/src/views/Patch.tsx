@@ -45,9 +45,31 @@ function StoredPatch({ name }: { name: string }): JSX.Element {
     >
       {details && !patch && <Failure error={error} />}
       {patch?.secret && <Note tone="inactive">Its text is in Secret {patch.secret}, which the web UI does not show.</Note>}
+      {details && (details.lastWorkingText || (details.owner && hasFailed)) && <Undo details={details} />}
       {!patch?.secret && (details ? <Editor details={details} /> : <LoadingOrFailure error={error} />)}
       <Events details={details} />
     </Page>
+  );
+}
+
+/** Offers to undo an edit that has not worked. Flux or Argo CD would apply that edit again. */
+function Undo({ details: { name, patch, owner, digest, lastWorkingText } }: { details: GetObjectResponse }): JSX.Element {
+  const [, navigate] = useLocation();
+  if (owner) return <Note tone="inactive">{owner} manages this patch. To undo its last edit, revert the commit.</Note>;
+  const request = { name, cluster: patch?.cluster, priority: patch?.priority, text: lastWorkingText, base: digest };
+  return (
+    <Note tone="inactive">
+      <Group justify="space-between" gap="xs">
+        The saved text has not worked on all of its machines so far.
+        <Action label="Restore the last working text" title={`Restore ${name}`} needs={["update talosconfigpatches"]}>
+          <Confirm
+            verb="Restore"
+            call={(confirmation) => api.patches.savePatch({ ...request, confirmation })}
+            done={() => navigate("/patches")}
+          />
+        </Action>
+      </Group>
+    </Note>
   );
 }
 

@@ -103,7 +103,8 @@ pub(super) fn is_tried(path: &str) -> bool {
     is_of_kubelet(path) || is_of_network_or_api_server(path)
 }
 
-fn changes_kubelet(change: &Content) -> bool {
+/// Whether a change restarts the kubelet, or the containerd that it depends on.
+pub(crate) fn changes_kubelet(change: &Content) -> bool {
     change.paths().iter().any(|path| is_of_kubelet(path))
 }
 

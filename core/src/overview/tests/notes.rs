@@ -54,6 +54,31 @@ fn a_stage_that_no_operation_boots_is_listed_even_after_its_revert() {
 }
 
 #[test]
+fn a_failed_change_of_the_kubelet_leads_to_its_log() {
+    let kubelet = "machine.kubelet.extraArgs 1 >2";
+    for (part, verdict, controllers, want) in [
+        (kubelet, "Unhealthy", json!([]), Some("kubelet")),
+        (kubelet, "Undone", json!([]), Some("kubelet")),
+        (
+            kubelet,
+            "Unhealthy",
+            json!(["k8s.KubeletSpecController"]),
+            Some("controller-runtime"),
+        ),
+        (kubelet, "Lost", json!([]), None),
+        (kubelet, "Corrected", json!([]), None),
+        ("machine.sysctls 1 >2", "Unhealthy", json!([]), None),
+    ] {
+        let failed = json!({
+            "metadata": {"name": "a"}, "spec": {"approval": "Approved", "identity": {"uuid": "a"}},
+            "status": {"format": 1, "unprovenChange": {"parts": [part]}, "failedChange": {"verdict": verdict}, "failedControllers": controllers},
+        });
+        let failed = serde_json::from_value(failed).expect("a machine");
+        assert_eq!(cause_log(&failed), want, "{part} {verdict}");
+    }
+}
+
+#[test]
 fn returned_patches_wait_for_the_machine_that_is_down() {
     let after = "2026-12-01T11:00:00Z";
     let before = "2026-12-01T09:00:00Z";
