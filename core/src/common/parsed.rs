@@ -81,7 +81,7 @@ impl<K: InPart> Parsed<K> {
         })
     }
 
-    /// Removes the annotations that admission adds to every object, which need almost 1 kB of memory. [`Self::request_id`] still works.
+    /// Removes the annotations about the creator and the request, which no history reads, to save memory. [`Self::request_id`] still works.
     pub fn forget_requester(&mut self) {
         self.request_id = self.request_id().map(Box::from);
         self.meta_mut().annotations.take_if(|annotations| {

@@ -280,7 +280,9 @@ pub async fn show_operation(args: &ShowArgs) -> anyhow::Result<Outcome> {
     };
     let installation = overview::read_installation(&client, namespace).await;
     let planned = planned_machines(&client, &operation).await;
-    let view = operation_view(&operation, &planned, clock::now());
+    let mut view = operation_view(&operation, &planned, clock::now());
+    view.rows
+        .extend(Box::pin(history::delivered_changes(&client, &operation)).await);
     print_view(&view, &installation.controller)
 }
 

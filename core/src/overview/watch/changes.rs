@@ -3,7 +3,6 @@
 
 use super::entries::Tone;
 use super::estimate::Spread;
-use crate::HasConditions as _;
 use crate::MachineExt as _;
 use crate::common::text::listed;
 use crate::config::sources;
@@ -13,8 +12,8 @@ use crate::overview::inventory::PATCH;
 use crate::talos::membership::ready;
 use ichor_crds::conditions::{READY, machine as reason};
 use ichor_crds::{
-    ChangeOutcome, ClusterChange, Edit, EditAction, Source, SourceKind, TalosCluster,
-    TalosConfigPatch, TalosMachine,
+    ChangeOutcome, ClusterChange, Edit, EditAction, SourceKind, TalosCluster, TalosConfigPatch,
+    TalosMachine,
 };
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
@@ -102,17 +101,18 @@ impl Changes {
 
     fn add_sources(&mut self, machine: &TalosMachine) {
         let history = machine.status.as_ref().and_then(|it| it.history.as_ref());
-        let sources: &[Source] = history.map_or_default(|history| &history.sources);
-        for source in sources.iter().filter(|it| it.kind == SourceKind::Patch) {
+        let sources = history.into_iter().flat_map(|history| &history.sources);
+        for source in sources.filter(|it| it.kind == SourceKind::Patch) {
             let revisions = self.rendered.entry(source.name.clone()).or_default();
             revisions.insert(source.revision);
         }
     }
 
     pub(super) fn add_patch(&mut self, patch: &TalosConfigPatch) {
+        let mut conditions = patch.status.iter().flat_map(|status| &status.conditions);
         let state = Patch {
             revision: sources::of_patch(patch).revision,
-            is_ready: patch.condition(READY).is_some_and(|it| it.status == "True"),
+            is_ready: conditions.any(|it| it.type_ == READY && it.status == "True"),
         };
         self.patches.insert(patch.name_any(), state);
     }

@@ -222,12 +222,18 @@ impl Entry {
             lines("cause", self.cause.iter().cloned()),
             lines("edits", edits),
             lines("settings", settings),
-            lines("delivers", self.changes.iter().map(Delivered::in_words)),
             lines(self.decision_label(), decision),
         ];
         rows.retain(|row| row.values != Values::Separate(Vec::new()));
+        rows.extend(self.delivered_row());
         rows.extend(self.message.as_ref().map(|text| paragraph("message", text)));
         rows
+    }
+
+    /// Returns the row that says why an operation reboots machines.
+    pub(super) fn delivered_row(&self) -> Option<Row> {
+        let changes = self.changes.iter().map(Delivered::in_words);
+        (!self.changes.is_empty()).then(|| lines("delivers", changes))
     }
 
     /// Returns all that is known about the entry. Hidden characters are escaped.

@@ -169,3 +169,14 @@ pub async fn recent_entries(client: &Client, machine: &TalosMachine) -> Option<R
         values: Values::Described(described),
     })
 }
+
+/// Returns the row with the changes that the reboots of an operation activate. Returns `None` if there
+/// are none, or if the cluster cannot be read.
+pub async fn delivered_changes(client: &Client, operation: &TalosOperation) -> Option<Row> {
+    let name = Some(operation.spec.cluster_ref.name.as_str());
+    let cluster = find_cluster(client, &operation.namespace()?, name)
+        .await
+        .ok()?;
+    let changes = &history::of_cluster(&cluster)?.changes;
+    requests::operation(operation, changes, &[])?.delivered_row()
+}

@@ -64,7 +64,7 @@ export function Configuration({ machine }: { machine: Machine }): JSX.Element {
       {configuration.yaml && (
         <Section title="Declared configuration" side={<CopyTextButton text={configuration.yaml} />}>
           <Text size="sm" c="dimmed" mt={-8} mb="sm">
-            Secrets and the texts of patches are hidden.
+            Values that may be secret are hidden.
           </Text>
           <Preformatted label="Configuration" text={configuration.yaml} />
         </Section>
