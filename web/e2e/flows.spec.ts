@@ -183,10 +183,16 @@ test("a reboot that has not begun names its machines before it is resumed", asyn
 });
 
 test("a reboot that is paused in its drain says that the Node stays cordoned", async ({ alice: page, local }) => {
-  const labels = { app: "stuck" };
-  const pod = { nodeName: "prod-worker-1", containers: [{ name: "stuck", image: "stuck" }] };
+  const securityContext = {
+    allowPrivilegeEscalation: false,
+    runAsNonRoot: true,
+    capabilities: { drop: ["ALL"] },
+    seccompProfile: { type: "RuntimeDefault" },
+  };
+  const pod = { nodeName: "prod-worker-1", containers: [{ name: "stuck", image: "stuck", securityContext }] };
   const owner = { apiVersion: "apps/v1", kind: "ReplicaSet", name: "stuck", uid: "1", controller: true };
-  const metadata = { name: "stuck", labels, finalizers: ["example.com/stuck"], ownerReferences: [owner] };
+  // The finalizer keeps the evicted Pod, and so the drain does not end.
+  const metadata = { name: "stuck", finalizers: ["example.com/stuck"], ownerReferences: [owner] };
   create("Pod", "stuck", { metadata, spec: pod }, "v1");
   create("TalosOperation", "halted", { spec: { clusterRef: { name: "prod" }, kind: "reboot", node: { name: "prod-worker-1" } } });
   await page.goto(`${local.url}/operations/halted`);

@@ -27,7 +27,7 @@ const WITHOUT_STEP: [WithoutStep; 12] = [
         source: "types",
         remedy_in_message: "ServersUnreachable SnapshotMissing Stale UnmanagedNodes",
         never_asks: "AwaitingPodNetwork ChangeFailed Cilium Complete EtcdHasLeader EtcdWiped \
-            Failed FailedChecks FailedPatches Healthy InstallerFailed MachineOff \
+            Failed FailedChecks FailedPatches Healthy InstallerFailed MachineOff MachinesNotReady \
             MainsPower NeedsManualAction NeedsReboot Overdue Ready Reconciling Removal Replaces \
             RolloutBlocked Shutdown Stalled StoreInCluster UnsafeToReboot UPSWarning UUIDMismatch \
             Waiting WorkerFirst",
