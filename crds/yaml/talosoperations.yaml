@@ -15,6 +15,9 @@ spec:
   scope: Namespaced
   versions:
   - additionalPrinterColumns:
+    - jsonPath: .status.state
+      name: State
+      type: string
     - jsonPath: .spec.clusterRef.name
       name: Cluster
       type: string
@@ -848,7 +851,7 @@ spec:
                 format: int32
                 type: integer
               fromVersion:
-                description: "For an upgrade: version before the operation."
+                description: "For an upgrade: version before the operation. If the machines ran several, the newest."
                 maxLength: 64
                 type: string
               knownStorageProblems:
@@ -1170,6 +1173,12 @@ spec:
               startedAt:
                 description: Start time. Absent while the operation waits for its first step.
                 format: date-time
+                type: string
+              state:
+                description: >-
+                  State in the word of ichor operation list, such as Scheduled or Failed. It is
+                  more exact than the phase.
+                maxLength: 32
                 type: string
               storageBaseline:
                 description: Replaced by knownStorageProblems.
