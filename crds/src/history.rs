@@ -43,7 +43,7 @@ pub struct ClusterChange {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = ClusterChange::TEXT_MAX))]
     pub cause: Option<String>,
-    /// Pending: a machine has yet to get the change. Applied: all have got it. Failed: it has failed on a machine. Withdrawn: it has ended before any machine got it. Incomplete: it has ended after some had got it.
+    /// Pending: a machine has yet to get the change. Applied: all have got it. Failed: it has failed on a machine. Superseded: a later edit came before any machine got it. Incomplete: a later edit came before all had got it.
     pub outcome: ChangeOutcome,
     /// Number of machines that the change concerns. A machine that is off counts when it is back.
     pub machines: i32,
@@ -75,8 +75,8 @@ pub enum ChangeOutcome {
     Applied,
     /// The change has failed on a machine.
     Failed,
-    /// The change has ended before any machine got it.
-    Withdrawn,
+    /// A later edit has replaced or reverted the change before any machine got it.
+    Superseded,
     /// The change has ended after some machines had got it.
     Incomplete,
 }
@@ -121,11 +121,11 @@ pub struct Edit {
     pub name: String,
     /// Added or Removed: the object begins or ceases to apply to a machine. Edited: its spec has changed. SecretEdited: the Secret of a patch has.
     pub action: EditAction,
-    /// User who has made the edit. Absent if that is not known, and in the status of a machine.
+    /// User who has made the edit. Absent if that is not known. A machine knows it only for its own spec.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = USER_MAX))]
     pub by: Option<String>,
-    /// Time of the edit. Absent if that is not known, and in the status of a machine.
+    /// Time of the edit. Absent if that is not known. A machine knows it only for its own spec.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub at: Option<Time>,
 }
@@ -208,6 +208,9 @@ pub struct DriftCorrection {
     pub hostname: Option<String>,
     /// The corrected settings.
     pub content: ChangeContent,
+    /// Whether the correction has failed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub failed: bool,
 }
 
 /// The approval of a machine.
@@ -248,6 +251,9 @@ pub struct MachineHistory {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 128))]
     pub config_hash: Option<String>,
+    /// Generation of the machine's spec in that render.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub generation: Option<i64>,
     /// The change that the machine has yet to get, or has got last.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_change: Option<Box<MachineChange>>,
@@ -320,6 +326,9 @@ pub struct MachineChange {
     /// Time when the machine got the change. Absent until then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub received_at: Option<Time>,
+    /// For drift: whether its correction has failed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub correction_failed: bool,
 }
 
 impl MachineChange {

@@ -25,8 +25,11 @@ pub struct Declarations<'a> {
 }
 
 impl Declarations<'_> {
-    /// Returns an edit with its author and time, if they are known.
+    /// Returns an edit with its author and time, if they are known. A machine has signed its own edit.
     pub(super) fn signed(&self, edit: &Edit) -> Edit {
+        if edit.kind == SourceKind::Machine {
+            return edit.clone();
+        }
         let stamp = self.edited_object(edit).and_then(Stamp::of_edit);
         Edit {
             by: stamp.map(|stamp| bounded(stamp.by, USER_MAX)),
@@ -48,17 +51,19 @@ impl Declarations<'_> {
     fn edited_object(&self, edit: &Edit) -> Option<&ObjectMeta> {
         let (metadata, source) = match edit.kind {
             SourceKind::Cluster => (self.cluster.meta(), sources::of_cluster(self.cluster)),
-            SourceKind::Machine => find(self.machines, &edit.name, sources::of_machine)?,
+            SourceKind::Machine if edit.by.is_some() => {
+                find(self.machines, &edit.name, sources::of_machine)?
+            }
             SourceKind::Patch => find(self.patches, &edit.name, sources::of_patch)?,
             SourceKind::Storage => find(self.storages, &edit.name, sources::of_storage)?,
-            SourceKind::Labels | SourceKind::Other => return None,
+            SourceKind::Machine | SourceKind::Labels | SourceKind::Other => return None,
         };
         let is_same_state = sources::edit(&source, edit.action).id == edit.id;
         let describes_edit = match edit.action {
             EditAction::Added | EditAction::Edited => is_same_state,
             // The object still exists, so its target was edited. If it is unchanged, the store has
             // yet to show its deletion.
-            EditAction::Removed => !is_same_state,
+            EditAction::Removed => !is_same_state && metadata.deletion_timestamp.is_none(),
             EditAction::SecretEdited => false,
         };
         describes_edit.then_some(metadata)

@@ -86,7 +86,7 @@ fn add_new_edits(
         return;
     }
     if let Some(last) = changes.last_mut()
-        && is_same_commit(&last.content.edits, &edits)
+        && is_same_commit(last, &edits, &note.seen_at)
     {
         last.content.edits.extend(edits);
         return;
@@ -119,19 +119,22 @@ fn add_new_edits(
     changes.drain(..changes.len().saturating_sub(HISTORY_MAX));
 }
 
-/// Whether one author has made the `new` edits together with the `known` ones, and all fit into
-/// one change.
-fn is_same_commit(known: &[Edit], new: &[Edit]) -> bool {
+/// Whether the `new` edits were made together with those of a change, and fit into it. For edits
+/// without an author, such as deletions, the times at which machines have found them decide.
+fn is_same_commit(change: &ClusterChange, new: &[Edit], seen_at: &Time) -> bool {
+    let known = &change.content.edits;
+    let is_close = |one: &Time, other: &Time| one.0.duration_since(other.0).abs() <= COMMIT_TIME;
     let is_made_with = |edit: &Edit, other: &Edit| match (&edit.at, &other.at) {
-        (Some(Time(time)), Some(Time(other_time))) => {
-            edit.by == other.by && time.duration_since(*other_time).abs() <= COMMIT_TIME
-        }
-        (None, _) | (_, None) => false,
+        (Some(time), Some(other_time)) => edit.by == other.by && is_close(time, other_time),
+        (None, None) => edit.action == other.action && is_close(seen_at, &change.seen_at),
+        (None, Some(_)) | (Some(_), None) => false,
     };
+    // Machines may have seen different last states of a deleted object.
+    let is_edited_again =
+        |edit: &Edit| edit.at.is_some() && known.iter().any(|other| other.has_same_object(edit));
     known.len() + new.len() <= ChangeContent::EDITS_MAX
         && new.iter().all(|edit| {
-            known.iter().any(|other| is_made_with(edit, other))
-                && !known.iter().any(|other| other.has_same_object(edit))
+            known.iter().any(|other| is_made_with(edit, other)) && !is_edited_again(edit)
         })
 }
 
@@ -232,7 +235,7 @@ fn update_outcome(change: &mut ClusterChange, tally: &Tally<'_>, machine_count: 
     } else if tally.pending > 0 {
         ChangeOutcome::Pending
     } else if change.changed_machines == 0 {
-        ChangeOutcome::Withdrawn
+        ChangeOutcome::Superseded
     } else if has_failed_before && tally.received < change.machines {
         ChangeOutcome::Failed
     } else if change.changed_machines < change.machines {

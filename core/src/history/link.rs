@@ -5,7 +5,7 @@
 //! an earlier value, so the time decides between several changes with that ID.
 
 use super::last_change;
-use ichor_crds::{ClusterChange, Edit, Receipt, TalosMachine};
+use ichor_crds::{ChangeOutcome, ClusterChange, Edit, Receipt, TalosMachine};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 use std::collections::BTreeMap;
@@ -79,7 +79,9 @@ pub(super) fn change_with_edit<'a>(
     let last_before = changes
         .iter()
         .filter(|change| change.seen_at < *seen_at)
-        .rfind(edits_object);
+        .rfind(edits_object)
+        // Its revert has changed no machine, and so has left no change.
+        .filter(|change| change.outcome != ChangeOutcome::Superseded);
     let since = changes.iter().filter(|change| change.seen_at >= *seen_at);
     last_before
         .into_iter()

@@ -93,6 +93,7 @@ fn correction(machine: &TalosMachine) -> Option<DriftCorrection> {
         machine: machine.name_any(),
         hostname: machine.hostname().map(str::to_owned),
         content: drift.content.clone(),
+        failed: drift.correction_failed,
     })
 }
 

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::config::sources;
-use ichor_crds::ChangeOutcome::{Applied, Failed, Incomplete, Pending, Withdrawn};
+use ichor_crds::ChangeOutcome::{Applied, Failed, Incomplete, Pending, Superseded};
 use ichor_crds::{
     CHANGE_CAUSE, ChangeContent, ChangeOutcome, ChangedSetting, ClusterChange, DECIDED_AT,
     DECIDED_BY, EDITED_AT, EDITED_BY, Edit, EditAction, MachineHistory, Receipt, TalosConfigPatch,
@@ -80,6 +80,7 @@ impl Cluster {
             seen_at: time(self.minute),
             content,
             received_at: None,
+            correction_failed: false,
         }));
     }
 
@@ -164,7 +165,7 @@ fn a_change_is_pending_until_every_machine_has_it_and_outlives_them() {
 #[test]
 fn a_revert_ends_a_change_as_far_as_it_had_come() {
     for (first_machine, want) in [
-        (None, (Withdrawn, 0, 2)),
+        (None, (Superseded, 0, 2)),
         (Some(false), (Incomplete, 1, 2)),
         (Some(true), (Failed, 1, 2)),
     ] {
@@ -278,6 +279,31 @@ fn a_field_that_returns_to_an_earlier_value_is_a_new_change() {
     let times = arrivals(&cluster.collect().changes, &cluster.machines[0]);
     let want = [0, 1, 2].map(|minute| (minute + 1, Arrival::Received(time(minute).0)));
     assert_eq!(times, want.into());
+}
+
+#[test]
+fn an_edit_that_repeats_a_superseded_one_is_a_new_change() {
+    let mut cluster = Cluster::of(1);
+    let edit = sources::edit(&sources::of_cluster(&cluster.object), EditAction::Edited);
+    cluster.find(0, &[&edit], &[]);
+    cluster.collect();
+    cluster.notes(0).last_change = None;
+    cluster.collect();
+    cluster.find(0, &[&edit], &[]);
+    cluster.receive(0, false);
+    assert_eq!(cluster.outcomes(), [(Superseded, 0, 1), (Applied, 1, 1)]);
+}
+
+#[test]
+fn deletions_that_machines_find_together_are_one_change() {
+    let mut cluster = Cluster::of(3);
+    for machine in 0..3 {
+        cluster.edit(&format!("p{machine}"), "alice");
+        let deleted = cluster.patches.pop().expect("the patch");
+        let edit = sources::edit(&sources::of_patch(&deleted), EditAction::Removed);
+        cluster.find(machine, &[&edit], &[]);
+    }
+    assert_eq!(cluster.outcomes(), [(Pending, 0, 3)]);
 }
 
 #[test]

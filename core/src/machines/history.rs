@@ -2,6 +2,7 @@
 //! [`crate::history`] collects these notes for the cluster. No decision reads them
 //! [history-decides-nothing].
 
+use crate::common::requester::Stamp;
 use crate::common::time::truncate_to_seconds;
 use crate::config::configuration::Update;
 use crate::config::{rotation, sources};
@@ -15,7 +16,7 @@ use ichor_crds::VersionedComponent::{Kubelet, Talos};
 use ichor_crds::text::bounded;
 use ichor_crds::{
     ChangeContent, ChangedSetting, Edit, HISTORY_MAX, MachineChange, MachineHistory, Receipt,
-    TalosMachineStatus, VersionChange,
+    SourceKind, TalosMachine, TalosMachineStatus, USER_MAX, VersionChange,
 };
 use ichor_machineconfig::{Concealed, Difference};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -24,6 +25,10 @@ use k8s_openapi::jiff::Timestamp;
 /// Brings the history up to date with a reading. `status` has the verdict on that reading already.
 pub(super) fn note_reading(status: &mut TalosMachineStatus, facts: &Facts) {
     let mut history = status.history.take().unwrap_or_default();
+    // A try fails in a report without a reading, and this reading may already have its revert.
+    if let Some(stored) = &facts.machine.status {
+        note_failure(&mut history, stored);
+    }
     if facts
         .identity()
         .is_some_and(|seen| is_same(&facts.machine, seen))
@@ -45,18 +50,28 @@ pub(super) fn note_reading(status: &mut TalosMachineStatus, facts: &Facts) {
             note_render(&mut history, facts, update);
         }
     }
-    note_verdict(&mut history, status, facts);
-    note_application_by_boot(&history, status);
+    note_failure(&mut history, status);
+    note_proof(&mut history, status, facts);
     status.history = (*history != MachineHistory::default()).then_some(history);
 }
 
 /// Notes that Talos has accepted the rendered configuration, which takes effect at once.
 pub(super) fn note_accepted(status: &mut TalosMachineStatus, now: Timestamp) {
-    if let Some(history) = &mut status.history
-        && history.config_hash == status.applied_hash
-    {
-        receive(history, now);
+    let Some(history) = &mut status.history else {
+        return;
+    };
+    if history.config_hash != status.applied_hash {
+        return;
     }
+    // A change that was undone is sent again, so the machine gets it only now.
+    if last_receipt(history).is_some_and(|receipt| receipt.failed)
+        && let Some(change) = &mut history.last_change
+        && let Some((_undone, earlier)) = history.receipts.split_last()
+    {
+        change.received_at = None;
+        history.receipts = earlier.into();
+    }
+    receive(history, now);
 }
 
 /// Notes the versions that differ between two statuses. The version of a boot medium does not count.
@@ -118,11 +133,13 @@ fn note_render(history: &mut MachineHistory, facts: &Facts, update: &Update) {
     }
     let hash = update.rendered.hash();
     let is_new_render = history.config_hash.as_deref() != Some(hash);
-    let edits = if is_new_render && !history.sources.is_empty() {
+    let mut edits = if is_new_render && !history.sources.is_empty() {
         sources::edits(&history.sources, &update.sources)
     } else {
         Vec::new()
     };
+    sign_own_edit(&mut edits, history.generation, &facts.machine);
+    history.generation = facts.machine.metadata.generation;
     history.sources.clone_from(&update.sources);
     history.config_hash = Some(hash.to_owned());
 
@@ -138,6 +155,18 @@ fn note_render(history: &mut MachineHistory, facts: &Facts, update: &Update) {
         }
         // The edits change nothing, or revert a change that the machine has not got.
         (false, false) => history.last_change = None,
+    }
+}
+
+/// Adds the author to an edit of the machine's own spec, if that is its only edit since the generation
+/// `rendered`. While the machine was unreachable, somebody else may have edited another field.
+fn sign_own_edit(edits: &mut [Edit], rendered: Option<i64>, machine: &TalosMachine) {
+    if rendered.map(|generation| generation + 1) == machine.metadata.generation
+        && let Some(stamp) = Stamp::of_edit(&machine.metadata)
+        && let Some(edit) = edits.iter_mut().find(|it| it.kind == SourceKind::Machine)
+    {
+        edit.by = Some(bounded(stamp.by, USER_MAX));
+        edit.at = Some(Time(stamp.at));
     }
 }
 
@@ -191,6 +220,7 @@ fn begin_change(
         seen_at: Time(truncate_to_seconds(now)),
         content,
         received_at: None,
+        correction_failed: false,
     }));
 }
 
@@ -253,47 +283,49 @@ fn receive(history: &mut MachineHistory, now: Timestamp) {
     append(&mut history.receipts, receipt, HISTORY_MAX);
 }
 
-/// Marks the receipt of a change that has failed, and removes the mark if the machine has stayed
-/// healthy with that change after all.
-fn note_verdict(history: &mut MachineHistory, status: &TalosMachineStatus, facts: &Facts) {
+/// Marks a change that has failed according to `status`.
+fn note_failure(history: &mut MachineHistory, status: &TalosMachineStatus) {
     let last = LastChange::in_status(status);
-    if last.state().failure().is_some()
-        && let Some(sent_at) = last.unproven().and_then(|change| change.recorded_at)
-    {
-        // The machine may have died, or Talos may have undone the change, before any reading. An
-        // edit in the same second as the call is a later one if the call has its receipt.
-        let has_receipt = history.receipts.iter().any(|got| got.at.0 >= sent_at);
-        if !has_receipt && open_change(history).is_some_and(|open| open.seen_at.0 <= sent_at) {
-            receive(history, sent_at);
-        }
-        if let Some(receipt) = history.receipts.iter_mut().find(|got| got.at.0 >= sent_at) {
-            receipt.failed = true;
-        }
+    let sent_at = last.unproven().and_then(|change| change.recorded_at);
+    let (Some(_), Some(sent_at)) = (last.state().failure(), sent_at) else {
         return;
+    };
+    // The machine may have died, or Talos may have undone the change, before any reading. An edit in
+    // the same second as the call is a later one if the call has its receipt.
+    let has_receipt = history.receipts.iter().any(|got| got.at.0 >= sent_at);
+    if !has_receipt && open_change(history).is_some_and(|open| open.seen_at.0 <= sent_at) {
+        receive(history, sent_at);
     }
-    let runs_declared = facts
-        .update()
-        .is_some_and(|update| update.differences.is_empty());
-    let is_proven = runs_declared && !status.has_open_change();
-    let is_last_change_received = history
-        .last_change
-        .as_ref()
-        .is_some_and(|change| change.received_at.is_some() && !change.is_drift());
-    if is_proven
-        && is_last_change_received
-        && let Some(receipt) = history.receipts.last_mut()
+    if let Some(receipt) = history.receipts.iter_mut().find(|got| got.at.0 >= sent_at) {
+        receipt.failed = true;
+    } else if let Some(drift) = &mut history.last_change
+        && drift.is_drift()
+        && drift.received_at.as_ref().is_some_and(|at| at.0 >= sent_at)
     {
-        receipt.failed = false;
+        drift.correction_failed = true;
     }
 }
 
-/// Sets `status.appliedAt` for a change that came with a boot. The verdict on a change reads that
-/// field as the time of a call, so it waits for the verdict.
-fn note_application_by_boot(history: &MachineHistory, status: &mut TalosMachineStatus) {
-    if !status.has_open_change()
-        && let Some(change) = &history.last_change
-        && change.received_at > status.applied_at
-    {
-        status.applied_at.clone_from(&change.received_at);
+/// Removes the mark of a failure if the machine has stayed healthy with that change after all.
+fn note_proof(history: &mut MachineHistory, status: &TalosMachineStatus, facts: &Facts) {
+    let runs_declared = facts
+        .update()
+        .is_some_and(|update| update.differences.is_empty());
+    if !runs_declared || status.has_open_change() {
+        return;
     }
+    if let Some(receipt) = last_receipt(history) {
+        receipt.failed = false;
+    } else if let Some(drift) = &mut history.last_change {
+        drift.correction_failed = false;
+    }
+}
+
+/// Returns the receipt of the last change, if the machine has got that, and it is no correction.
+fn last_receipt(history: &mut MachineHistory) -> Option<&mut Receipt> {
+    let change = history.last_change.as_ref()?;
+    if change.received_at.is_none() || change.is_drift() {
+        return None;
+    }
+    history.receipts.last_mut()
 }

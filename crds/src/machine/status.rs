@@ -102,7 +102,7 @@ pub struct TalosMachineStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 128))]
     pub applied_hash: Option<String>,
-    /// Time when a configuration was last applied. A change that came with a reboot counts once the machine has stayed healthy with it.
+    /// Time when Ichor last sent a configuration that took effect at once. status.history also has the changes that came with a reboot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub applied_at: Option<Time>,
     /// Time when the machine was first found to run the rendered configuration. While neither this field nor appliedAt is set, every configuration change of the machine needs an entry in the TalosCluster's spec.accept.

@@ -201,6 +201,7 @@ async fn fill_cluster(client: &Client) -> Result<()> {
         at: real.seen_at.clone(),
         machine: format!("removed-{number}"),
         hostname: None,
+        failed: false,
         content: ChangeContent {
             edits: Vec::new(),
             ..content.clone()

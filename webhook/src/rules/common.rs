@@ -91,7 +91,14 @@ pub(crate) fn only_admission_records<K: AdmissionKind>(facts: &Facts<K>) -> Vec<
         if *key == DECISION_ID && K::HAS_DECISION_ID && decides {
             return now.is_some() && now != facts.annotations.get(REQUEST_ID);
         }
-        // Neither is its time, and it may have run on a replica with another clock.
+        // The mutating webhook of an earlier release leaves these as they are, during an upgrade.
+        if [EDITED_BY, EDITED_AT, DECIDED_BY, DECIDED_AT].contains(key)
+            && !K::HAS_DECISION_ID
+            && now == was
+        {
+            return false;
+        }
+        // The mutating webhook has its own time, and may have run on a replica with another clock.
         if (*key == EDITED_AT && edits) || (*key == DECIDED_AT && decides) {
             return now.map_or(was.is_some(), |at| at.parse::<Timestamp>().is_err());
         }

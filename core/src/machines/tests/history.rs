@@ -3,7 +3,10 @@
 use super::upkeep::{ENV, SYSCTL, between, joined, member, objects, reconciled, spec, upkeep};
 use super::*;
 use crate::history::last_change;
-use ichor_crds::{DriftPolicy, FailedChange, HISTORY_MAX, MachineHistory, Verdict};
+use ichor_crds::{
+    DriftPolicy, EDITED_AT, EDITED_BY, FailedChange, HISTORY_MAX, MachineHistory, TryRecord,
+    Verdict,
+};
 
 const OTHER_SYSCTL: &str = "machine: {sysctls: {vm.x: \"2\"}}";
 
@@ -139,6 +142,18 @@ fn an_edit_is_noted_with_its_settings_and_without_secret_values() {
 }
 
 #[test]
+fn a_machine_that_waits_for_its_turn_notes_the_change() {
+    let mut worker = Worker::with("");
+    worker.edit(SYSCTL);
+    let report = report_turn(&worker.facts(), Duration::ZERO, &SETTINGS);
+    worker.machine.status = Some(report.status);
+    assert_eq!(
+        worker.last(),
+        change("Patch Added", "machine.sysctls.vm.x=1", false)
+    );
+}
+
+#[test]
 fn half_of_a_commit_is_no_change() {
     let mut worker = Worker::with("");
     worker.edit(SYSCTL);
@@ -161,15 +176,13 @@ fn a_change_that_is_reverted_before_it_arrives_has_no_receipt() {
 }
 
 #[test]
-fn a_change_that_came_with_a_boot_sets_the_time_of_the_last_change() {
+fn a_change_that_came_with_a_boot_has_the_time_of_that_boot() {
     let mut worker = Worker::with("");
     worker.edit(ENV);
     worker.reconcile();
     ENV.clone_into(&mut worker.runs);
     worker.settle();
     assert_eq!(worker.receipts(), [3]);
-    let received = worker.history().receipts[0].at.clone();
-    assert_eq!(worker.status().applied_at, Some(received));
 }
 
 #[test]
@@ -233,6 +246,75 @@ fn a_failure_stays_with_its_change_after_the_revert() {
     worker.edit(SYSCTL);
     worker.settle();
     assert_eq!(worker.receipts(), [-2, 4]);
+}
+
+#[test]
+fn a_try_that_is_reverted_before_the_next_reading_has_still_failed() {
+    let mut worker = Worker::with(SYSCTL);
+    worker.edit(OTHER_SYSCTL);
+    let Plan::Apply(plan) = plan(&worker.facts()) else {
+        panic!("no call")
+    };
+    worker.machine.status = plan.announced;
+    worker.status().network_try = Some(Box::new(TryRecord {
+        failed: Some(true),
+        ..TryRecord::default()
+    }));
+    worker.edit(SYSCTL);
+    worker.reconcile();
+    assert_eq!(worker.receipts(), [-2, 3]);
+}
+
+#[test]
+fn a_change_that_is_sent_again_has_the_time_of_that_call() {
+    let mut worker = Worker::with(SYSCTL);
+    worker.edit(OTHER_SYSCTL);
+    worker.reconcile();
+    SYSCTL.clone_into(&mut worker.runs);
+    worker.reconcile();
+    let mut facts = worker.facts();
+    let awaited = worker.status().awaiting_acceptance.iter();
+    spec(&mut facts).accept = awaited.map(ichor_crds::RiskyChange::acceptance).collect();
+    worker.store(&facts);
+    assert_eq!(worker.receipts(), [4]);
+}
+
+#[test]
+fn a_correction_that_is_undone_has_failed() {
+    let mut worker = Worker::with(SYSCTL);
+    for has_failed in [false, true] {
+        OTHER_SYSCTL.clone_into(&mut worker.runs);
+        worker.reconcile();
+        let drift = last_change(&worker.machine).expect("the drift");
+        assert_eq!(drift.correction_failed, has_failed);
+    }
+}
+
+#[test]
+fn the_editor_of_a_machine_is_named_only_if_no_other_edit_has_followed() {
+    for (generation, want) in [(2, Some("bob")), (3, None)] {
+        let mut worker = Worker::with("");
+        worker
+            .status()
+            .history
+            .as_mut()
+            .expect("a history")
+            .generation = Some(1);
+        let old = objects(&worker.machine, "");
+        worker.machine.spec.labels = [("zone".to_owned(), "a".to_owned())].into();
+        worker.machine.metadata.generation = Some(generation);
+        let stamp = json!({EDITED_BY: "bob", EDITED_AT: now()});
+        worker.machine.metadata.annotations = serde_json::from_value(stamp).expect("a stamp");
+        let mut facts = worker.facts();
+        let update = between(&old, &objects(&worker.machine, ""));
+        upkeep(&mut facts).comparison = Comparison::Update(Box::new(update));
+        worker.store(&facts);
+        let edits = &last_change(&worker.machine)
+            .expect("a change")
+            .content
+            .edits;
+        assert_eq!(edits[0].by.as_deref(), want);
+    }
 }
 
 #[test]

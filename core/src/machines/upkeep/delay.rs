@@ -8,7 +8,7 @@ use crate::last_change::{ChangeState, has_pending_change};
 use crate::machines::change::reboot::{is_published, postpone, publish, unpublish};
 use crate::machines::hold::{Hold, Outlook};
 use crate::machines::status::report::report;
-use crate::machines::{Comparison, DryRun, Facts, Report, Settings, rules};
+use crate::machines::{Comparison, DryRun, Facts, Report, Settings, history, rules};
 use crate::talos::halt::Wait;
 use crate::talos::membership::{is_running, ready};
 use ichor_crds::EXPLANATION_MAX;
@@ -91,7 +91,8 @@ pub fn report_turn(facts: &Facts, waited: Duration, settings: &Settings) -> Repo
             .is_some_and(|ready| !OBSOLETE_REASONS.contains(&ready.reason.as_str()));
     if is_short_wait && works && is_status_current {
         // The wait is usually short, so the machine is not marked as not ready yet.
-        let status = facts.machine.status.clone().unwrap_or_default();
+        let mut status = facts.machine.status.clone().unwrap_or_default();
+        history::note_reading(&mut status, facts);
         // The rollout wakes a machine when its turn comes, so this interval is only a fallback. It
         // is long for workers, because thousands of them would otherwise keep the controller busy.
         let again = if facts.machine.is_control_plane() {

@@ -55,6 +55,8 @@ pub(super) struct Report {
     pub(super) tone: Tone,
     pub(super) state: String,
     pub(super) detail: String,
+    /// Whether machines get the change with a reboot.
+    pub(super) needs_reboot: bool,
 }
 
 impl Changes {
@@ -78,8 +80,8 @@ impl Changes {
         let first = first_open.unwrap_or(self.stored.len().saturating_sub(1));
         let mut arrivals = history::arrivals(&self.stored[first..], machine);
 
-        // A machine notes a change only in its turn. If it has waited since before the newest change
-        // began, it waits for that change.
+        // The machines note a change one after the other. One that has waited since before the newest
+        // change began waits for that change.
         let has_open_change = last.is_some_and(|change| change.received_at.is_none());
         if why == reason::CHANGE_PENDING && !has_open_change {
             let since = ready.map(|ready| &ready.last_transition_time);
@@ -192,9 +194,9 @@ impl Changes {
             }
             // The status at the end of the watch has the cause.
             ChangeOutcome::Failed => (Tone::Fault, "failed".to_owned()),
-            ChangeOutcome::Withdrawn => (
+            ChangeOutcome::Superseded => (
                 Tone::Later,
-                "withdrawn before any machine got it".to_owned(),
+                "edited again before any machine got it".to_owned(),
             ),
             ChangeOutcome::Incomplete => (Tone::Later, format!("has ended {progress}")),
         };
@@ -203,6 +205,7 @@ impl Changes {
             tone,
             state: format!("{}: {state}", title(change, inventory)),
             detail,
+            needs_reboot: !change.reboot_ids.is_empty(),
         }
     }
 }

@@ -10,7 +10,7 @@ use crate::overview::machine::UNREPORTED;
 use crate::overview::operation::NOT_STARTED;
 use crate::overview::standing::NOT_KNOWN;
 use crate::overview::{Assessment, Inventory, Item, Level, SCHEDULED, SpecMatch};
-use ichor_crds::conditions::machine::{CHANGE_PENDING, JOINING};
+use ichor_crds::conditions::machine::{CHANGE_PENDING, JOINING, REBOOTING};
 use ichor_crds::conditions::{CHANGE_FAILED, MACHINE_OFF, READY};
 use k8s_openapi::jiff::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
@@ -130,9 +130,9 @@ pub(super) fn entries(
     for ((kind, name), item) in &inventory.others {
         let state = &item.assessment;
         let is_waiting = state.level == Level::InProgress;
-        let entry = match *kind {
-            // A patch waits for as long as one of its machines is not ready, even if that machine
-            // needs a person. So the machines decide.
+        let mut entry = match *kind {
+            // An edited patch waits for as long as one of its machines is not ready, even if that
+            // machine needs a person. So the machines decide.
             PATCH if is_waiting && unready_clusters.contains(&item.cluster) => continue,
             PATCH => patch_entry(item),
             OPERATION if is_waiting && awaits_blocked_join(inventory, pending, name, now) => {
@@ -142,6 +142,9 @@ pub(super) fn entries(
             OPERATION if is_waiting => running_operation_entry(item, name, pending),
             _ => plain_entry(item, pace(state)),
         };
+        entry.is_silent |= *kind == OPERATION
+            && pending.policy_reboots.contains_key(name)
+            && matches!(state.level, Level::InProgress | Level::Working);
         entries.insert(Subject::new(kind, name), entry);
     }
     let clusters: BTreeSet<&String> = pending
@@ -155,9 +158,14 @@ pub(super) fn entries(
             entries.insert(Subject::new(EDITS, cluster), entry);
         }
         for report in changes.map_or_default(|changes| changes.reports(inventory, now)) {
+            let is_rebooting = report.needs_reboot && report.tone == Tone::Working;
+            let detail = match policy_time_left(pending, cluster) {
+                Some(left) if is_rebooting => format!(", {left}"),
+                Some(_) | None => report.detail,
+            };
             let entry = Entry {
                 tone: report.tone,
-                detail: report.detail,
+                detail,
                 ..Entry::new(report.state, Level::Working, Pace::Idle, cluster)
             };
             let name = format!("{cluster}/{}", report.number);
@@ -165,6 +173,15 @@ pub(super) fn entries(
         }
     }
     entries
+}
+
+/// Says how long the reboot policy still needs in a cluster.
+fn policy_time_left<'a>(pending: &'a Pending, cluster: &str) -> Option<&'a String> {
+    pending
+        .policy_reboots
+        .iter()
+        .filter(|(_, its_cluster)| *its_cluster == cluster)
+        .find_map(|(operation, _)| pending.time_left.get(operation))
 }
 
 /// Returns the entry that names the edits of a cluster until they have become a change.
@@ -353,6 +370,15 @@ fn machine_entry(
             is_silent: true,
             ..stands(pace(&state))
         },
+        // The operation is done with the machine, whose status says so with its next reading.
+        (Level::InProgress, _)
+            if state.reason == REBOOTING && !pending.steps.contains_key(name) =>
+        {
+            Entry {
+                is_silent: true,
+                ..stands(pace(&state))
+            }
+        }
         // A join takes minutes, and only its message says that a dead member is in its way.
         (_, _) if state.reason == JOINING => {
             says(pace(&state), &format!("joining ({})", state.cause()))

@@ -10,6 +10,7 @@ use crate::last_change::{ChangeState, LastChange, reboot_record};
 use crate::machines::STATIC_PODS_SETTLES;
 use crate::machines::change::claims::ClaimLimits;
 use crate::operations::queue::is_scheduled;
+use crate::operations::reboot_policy::is_policy_reboot;
 use crate::operations::{Request, is_over, step_label};
 use crate::overview::activities::RESTART_PERIOD;
 use crate::overview::operation::{State, failure, impasse};
@@ -60,6 +61,9 @@ pub struct Pending {
     pub(super) steps: BTreeMap<String, RunningStep>,
     /// How long each rollout goes on, in words, by the name of the operation.
     pub(super) time_left: BTreeMap<String, String>,
+    /// The cluster of each operation of the reboot policy that waits for nothing, by its name. The
+    /// policy may need several operations for one change, so the change has the count and the estimate.
+    pub(super) policy_reboots: BTreeMap<String, String>,
     /// The failed operations that a person has paused, by name. Their state is only "paused".
     pub(super) paused_failures: BTreeMap<String, PausedFailure>,
     /// The objects that Flux or Argo CD applies.
@@ -177,10 +181,14 @@ impl Pending {
 
     /// Adds an operation. An edit of an ended operation starts nothing.
     pub fn add_operation(&mut self, operation: &TalosOperation, now: Timestamp) {
+        let cluster = &operation.spec.cluster_ref.name;
+        if is_policy_reboot(operation) && waiting_reason(operation).is_none() {
+            self.policy_reboots
+                .insert(operation.name_any(), cluster.clone());
+        }
         if is_over(operation) {
             return;
         }
-        let cluster = &operation.spec.cluster_ref.name;
         let state = State::of(operation);
         if state == State::Paused
             && let Some(reason) = failure(operation)
@@ -224,6 +232,8 @@ impl Pending {
             {
                 let label = step_label(&operation.spec, step);
                 let text = match &entry.message {
+                    // The reboot is over, and the message says so.
+                    Some(message) if entry.healthy_since.is_some() => message.clone(),
                     Some(message) => format!("{label} ({message})"),
                     None => label.to_owned(),
                 };

@@ -198,8 +198,8 @@ fn only_a_change_that_ends_during_the_watch_reports_its_outcome() {
         ("Applied", "Done Patch x: applied on 1 of 2 machines"),
         ("Failed", "Fault Patch x: failed"),
         (
-            "Withdrawn",
-            "Later Patch x: withdrawn before any machine got it",
+            "Superseded",
+            "Later Patch x: edited again before any machine got it",
         ),
         ("Incomplete", "Later Patch x: has ended on 1 of 2 machines"),
     ] {
@@ -396,6 +396,30 @@ fn a_join_that_a_dead_member_blocks_names_it_and_ends_the_watch() {
     let progress = objects.progress();
     assert_eq!(progress.work, Work::MayBeHeld);
     assert!(progress.faults.is_empty());
+}
+
+#[test]
+fn an_operation_of_the_reboot_policy_has_a_line_only_if_it_has_failed() {
+    for (level, is_automatic, want) in [
+        (Level::InProgress, true, true),
+        (Level::Working, true, true),
+        (Level::Broken, true, false),
+        (Level::InProgress, false, false),
+    ] {
+        let mut operation = json!({
+            "metadata": {"name": "x"}, "status": {"phase": "InProgress"},
+            "spec": {"clusterRef": {"name": "prod"}, "kind": "reboot", "rollingReboot": {"onlyRequired": true}},
+        });
+        if is_automatic {
+            operation["metadata"]["labels"] = json!({ichor_crds::AUTOMATIC: "true"});
+        }
+        let objects = Objects {
+            operation: Some(operation),
+            ..Objects::of(healthy(), &[other(OPERATION, level)])
+        };
+        let entry = &objects.progress().entries[&entries::Subject::new(OPERATION, "x")];
+        assert_eq!(entry.is_silent, want, "{level:?} {is_automatic}");
+    }
 }
 
 #[test]

@@ -50,7 +50,7 @@ fn change(change: &ClusterChange) -> Entry {
         ChangeOutcome::Pending => ("Pending", Level::InProgress, Some(count)),
         ChangeOutcome::Applied => ("Applied", Level::Working, None),
         ChangeOutcome::Failed => ("Failed", Level::Broken, None),
-        ChangeOutcome::Withdrawn => ("Withdrawn", Level::Inactive, None),
+        ChangeOutcome::Superseded => ("Superseded", Level::Inactive, None),
         ChangeOutcome::Incomplete => ("Incomplete", Level::Inactive, Some(count)),
     };
     let mut title = title(&change.content);
@@ -86,7 +86,7 @@ fn title(content: &ChangeContent) -> String {
 /// `patch inotify edited: machine.sysctls.vm.swappiness: 10`
 pub(super) fn describe(content: &ChangeContent) -> String {
     let title = if content.edits.is_empty() {
-        "drift corrected".to_owned()
+        "correction of drift".to_owned()
     } else {
         title(content)
     };
@@ -100,19 +100,25 @@ pub(super) fn describe(content: &ChangeContent) -> String {
 /// the machine.
 pub(super) fn correction(correction: DriftCorrection) -> Entry {
     let time = correction.at.0;
+    let (outcome, level, state) = if correction.failed {
+        ("Failed", Level::Broken, "failed")
+    } else {
+        ("Applied", Level::Working, "corrected")
+    };
     let machine = OnMachine {
         name: correction.machine,
         hostname: correction.hostname,
         time: Some(time),
-        state: "corrected".to_owned(),
+        state: state.to_owned(),
         from_version: None,
     };
     let id = id_of_machine("drift", &machine, time);
-    let title = format!("Drift of {} corrected", machine.label());
+    let title = format!("Correction of drift on {}", machine.label());
     Entry {
+        level,
         content: correction.content,
         machines: vec![machine],
-        ..Entry::new(Kind::Correction, id, time, title, "Applied")
+        ..Entry::new(Kind::Correction, id, time, title, outcome)
     }
 }
 
@@ -197,5 +203,9 @@ pub(in crate::actions::view) fn last_change_row(machine: &TalosMachine) -> Optio
         let text = format!("{}, {}", minute(time.0), describe(&change.content));
         return Some(paragraph("changed", &text));
     }
-    Some(row("changed", minute(machine.applied_at()?)))
+    // `status.appliedAt` lacks the changes that came with a reboot.
+    let history = machine.status.as_ref()?.history.as_ref();
+    let received = history.and_then(|history| history.receipts.last());
+    let time = machine.applied_at().max(received.map(|got| got.at.0))?;
+    Some(row("changed", minute(time)))
 }

@@ -117,7 +117,7 @@ fn a_cluster_lists_what_has_happened_newest_first() {
     let want = [
         "Patch env removed | nobody | Pending, 1 of 2 | machine.env.A removed",
         "Reclaim of 10.5.0.7 | alice | Done | confirmed by bob",
-        "Drift of cp-1 corrected | nobody | Applied | machine.sysctls.x: 1",
+        "Correction of drift on cp-1 | nobody | Applied | machine.sysctls.x: 1",
         "Kubernetes upgrade v1.35.4 → v1.36.1 | alice | Completed | resumed by bob; \"CVE\"",
         "Reboot | alice | Completed | ",
         "Reboot | the cluster's policy | Completed | for change-1 (patch env added: machine.env.A, and 1 more setting)",

@@ -76,7 +76,7 @@ async fn the_history_outlives_the_events_and_the_controller() -> Result<()> {
     cluster.gets_reason(&worker, CONVERGED).await?;
     let config = worker.config().context("a configuration")?;
     worker.edit_config(&config.replace("vm.good", "vm.drift"))?;
-    newest(&alice, "Drift of past-worker corrected", "Applied").await?;
+    newest(&alice, "Correction of drift on past-worker", "Applied").await?;
     ensure!(!has(&worker, "vm.drift")?, "the drift remains");
 
     let before = worker.talos_version();
@@ -109,7 +109,7 @@ async fn the_history_outlives_the_events_and_the_controller() -> Result<()> {
             "past-upgrade",
             "bob",
             &upgraded,
-            "corrected Drift of past-worker corrected",
+            "corrected Correction of drift on past-worker",
             "alice",
             "applied Patch tuning edited",
             "bob",

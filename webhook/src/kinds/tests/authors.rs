@@ -169,7 +169,8 @@ async fn validation_refuses_an_author_that_mutation_has_not_written() {
         (&stored, edited_by("bob"), ""),
         // The mutating webhook of an earlier release has answered.
         (&bare, edited.clone(), ""),
-        (&stored, edited_by("alice"), BY_HAND),
+        (&stored, edited_by("alice"), ""),
+        (&stored, edited_by("mallory"), BY_HAND),
         (&stored, edited.clone(), BY_HAND),
         (&stored, timeless, BY_HAND),
         (&stored, bare.clone(), BY_HAND),
