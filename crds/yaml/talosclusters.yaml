@@ -989,13 +989,15 @@ spec:
                                     - Removed
                                     type: string
                                   at:
-                                    description: Time of the edit. Absent if that is not known, and in the status of a machine.
+                                    description: >-
+                                      Time of the edit. Absent if that is not known. A machine knows it only for its
+                                      own spec.
                                     format: date-time
                                     type: string
                                   by:
                                     description: >-
-                                      User who has made the edit. Absent if that is not known, and in the status of a
-                                      machine.
+                                      User who has made the edit. Absent if that is not known. A machine knows it
+                                      only for its own spec.
                                     maxLength: 256
                                     type: string
                                   id:
@@ -1067,12 +1069,12 @@ spec:
                           format: int64
                           type: integer
                         outcome:
-                          description: "Pending: a machine has yet to get the change. Applied: all have got it. Failed: it has failed on a machine. Withdrawn: it has ended before any machine got it. Incomplete: it has ended after some had got it."
+                          description: "Pending: a machine has yet to get the change. Applied: all have got it. Failed: it has failed on a machine. Superseded: a later edit came before any machine got it. Incomplete: a later edit came before all had got it."
                           enum:
                           - Pending
                           - Applied
                           - Failed
-                          - Withdrawn
+                          - Superseded
                           - Incomplete
                           type: string
                         rebootIDs:
@@ -1124,13 +1126,15 @@ spec:
                                     - Removed
                                     type: string
                                   at:
-                                    description: Time of the edit. Absent if that is not known, and in the status of a machine.
+                                    description: >-
+                                      Time of the edit. Absent if that is not known. A machine knows it only for its
+                                      own spec.
                                     format: date-time
                                     type: string
                                   by:
                                     description: >-
-                                      User who has made the edit. Absent if that is not known, and in the status of a
-                                      machine.
+                                      User who has made the edit. Absent if that is not known. A machine knows it
+                                      only for its own spec.
                                     maxLength: 256
                                     type: string
                                   id:
@@ -1187,6 +1191,9 @@ spec:
                               maxItems: 10
                               type: array
                           type: object
+                        failed:
+                          description: Whether the correction has failed.
+                          type: boolean
                         hostname:
                           description: Hostname of the machine.
                           maxLength: 253

@@ -384,8 +384,8 @@ spec:
                 type: integer
               appliedAt:
                 description: >-
-                  Time when a configuration was last applied. A change that came with a reboot
-                  counts once the machine has stayed healthy with it.
+                  Time when Ichor last sent a configuration that took effect at once.
+                  status.history also has the changes that came with a reboot.
                 format: date-time
                 type: string
               appliedHash:
@@ -854,6 +854,10 @@ spec:
                     description: Hash of the configuration that was rendered from the sources.
                     maxLength: 128
                     type: string
+                  generation:
+                    description: Generation of the machine's spec in that render.
+                    format: int64
+                    type: integer
                   lastChange:
                     description: The change that the machine has yet to get, or has got last.
                     properties:
@@ -874,13 +878,15 @@ spec:
                                   - Removed
                                   type: string
                                 at:
-                                  description: Time of the edit. Absent if that is not known, and in the status of a machine.
+                                  description: >-
+                                    Time of the edit. Absent if that is not known. A machine knows it only for its
+                                    own spec.
                                   format: date-time
                                   type: string
                                 by:
                                   description: >-
-                                    User who has made the edit. Absent if that is not known, and in the status of a
-                                    machine.
+                                    User who has made the edit. Absent if that is not known. A machine knows it
+                                    only for its own spec.
                                   maxLength: 256
                                   type: string
                                 id:
@@ -937,6 +943,9 @@ spec:
                             maxItems: 10
                             type: array
                         type: object
+                      correctionFailed:
+                        description: "For drift: whether its correction has failed."
+                        type: boolean
                       receivedAt:
                         description: Time when the machine got the change. Absent until then.
                         format: date-time

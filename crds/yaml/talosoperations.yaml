@@ -804,8 +804,8 @@ spec:
                 type: string
               expectedMachines:
                 description: >-
-                  Number of machines that a rollout expects, if status.machines has more or fewer.
-                  For example, rebootPolicy lists only those that may reboot now.
+                  Number of machines that a rollout expects, if status.machines has more or
+                  fewer. For example, rebootPolicy lists only those that may reboot now.
                 format: int32
                 type: integer
               failureReason:

@@ -48,7 +48,7 @@ fn trim(object: &mut impl Resource) {
     metadata.managed_fields = None;
     // An empty map would keep its memory.
     metadata.annotations.take_if(|annotations| {
-        annotations.retain(|name, _| name.starts_with(GROUP));
+        annotations.retain(|name, _| name.starts_with(GROUP) || name == ichor_crds::CHANGE_CAUSE);
         annotations.is_empty()
     });
     // Argo CD sets no label.

@@ -103,4 +103,15 @@ test("after a failed change, the first button of each page leads to the revert",
   await press(dialog(page), "Restore");
   await expect(note).toHaveCount(0);
   expect(edited().spec).toMatchObject({ priority: 7, patch: working });
+
+  await page.goto(`${local.url}/clusters/prod/history`);
+  const entries = section(page, "Newest first").locator(".rows > div");
+  await expect(entries.nth(0)).toContainText("Patch edited editedBy alice");
+  await expect(entries.nth(1)).toContainText(/machine.kubelet.extraArgs.no-such-flag.*Failed/s);
+  await press(entries.nth(1), "Details");
+  const machineRows = page.getByRole("table", { name: "Machines of the entry" }).getByRole("row");
+  await expect(machineRows).toHaveText([/^worker-\d.*\d:\d\d.*failed$/]);
+  await inspect(page, "history");
+  await page.goto(`${local.url}/machines/${worker}/history`);
+  await expect(section(page, "History")).toContainText(/Patch typo added.*On this machine: failed, \d/s);
 });

@@ -1,6 +1,7 @@
 //! Finds who has made an edit, and why, in the annotations of the edited object.
 
 use crate::common::requester::Stamp;
+use crate::common::text::remote;
 use crate::config::sources;
 use ichor_crds::text::bounded;
 use ichor_crds::{
@@ -38,11 +39,12 @@ impl Declarations<'_> {
         }
     }
 
-    /// Returns the reason that the author has given for an edit.
+    /// Returns the reason that the author has given for an edit. `kubectl --record` puts its whole
+    /// command line there, and a status has more readers than a patch [never-show-secrets].
     pub(super) fn cause(&self, edit: &Edit) -> Option<String> {
         let annotations = self.edited_object(edit)?.annotations.as_ref()?;
         let cause = annotations.get(CHANGE_CAUSE)?.trim();
-        (!cause.is_empty()).then(|| bounded(cause, ClusterChange::TEXT_MAX))
+        (!cause.is_empty()).then(|| bounded(&remote(cause), ClusterChange::TEXT_MAX))
     }
 
     /// Returns the metadata of an edited object, if they describe this edit. They do not if the

@@ -6,7 +6,7 @@ use crate::common::requester::Stamp;
 use crate::common::time::truncate_to_seconds;
 use crate::config::configuration::Update;
 use crate::config::{rotation, sources};
-use crate::last_change::{ChangeState, LastChange};
+use crate::last_change::{ChangeState, LastChange, Release};
 use crate::machines::change::acceptance::is_drift;
 use crate::machines::change::tries::running_hash;
 use crate::machines::facts::identity::is_same;
@@ -47,7 +47,7 @@ pub(super) fn note_reading(status: &mut TalosMachineStatus, facts: &Facts) {
             note_match(&mut history, facts);
         }
         if let Some(update) = facts.update() {
-            note_render(&mut history, facts, update);
+            note_render(&mut history, facts, update, &LastChange::in_status(status));
         }
     }
     note_failure(&mut history, status);
@@ -125,7 +125,7 @@ fn note_match(history: &mut MachineHistory, facts: &Facts) {
 }
 
 /// Compares the sources of a render with those of the last one, and begins or ends a change.
-fn note_render(history: &mut MachineHistory, facts: &Facts, update: &Update) {
+fn note_render(history: &mut MachineHistory, facts: &Facts, update: &Update, last: &LastChange) {
     let has_differences = !update.differences.is_empty();
     // The edits of a commit arrive one by one, and are one change.
     if has_differences && facts.objects.edits_end_in.is_some() {
@@ -145,7 +145,9 @@ fn note_render(history: &mut MachineHistory, facts: &Facts, update: &Update) {
 
     match (has_differences, edits.is_empty()) {
         (true, false) => begin_change(history, edits, &update.differences, facts.now),
-        (true, true) => note_unexplained(history, facts, update, is_new_render),
+        // A machine that has lost an unproven change has not drifted: the change has failed.
+        (true, true) if !is_new_render && history.last_change.is_some() && may_have_lost(last) => {}
+        (true, true) => note_unexplained(history, facts, update),
         (false, true) => note_match(history, facts),
         // The machine has the new text, so the status that recorded the call was lost, or Talos had
         // undone a change that these edits revert.
@@ -170,21 +172,26 @@ fn sign_own_edit(edits: &mut [Edit], rendered: Option<i64>, machine: &TalosMachi
     }
 }
 
+/// Whether the machine may lack its last change because that has failed, or is being sent again.
+fn may_have_lost(last: &LastChange) -> bool {
+    match last.state() {
+        ChangeState::Failed(_)
+        | ChangeState::Released(Release::Accepted)
+        | ChangeState::Trying
+        | ChangeState::Unanswered
+        | ChangeState::Staged => true,
+        ChangeState::Settled
+        | ChangeState::Settling
+        | ChangeState::Released(Release::Corrected) => false,
+    }
+}
+
 /// Notes a difference that no new edit explains: drift, or a change with another cause.
-fn note_unexplained(
-    history: &mut MachineHistory,
-    facts: &Facts,
-    update: &Update,
-    is_new_render: bool,
-) {
-    // A machine that has lost an unproven change has not drifted: the change has failed.
-    let is_same_change = !is_new_render
-        && history.last_change.is_some()
-        && ChangeState::of(&facts.machine) != ChangeState::Settled;
+fn note_unexplained(history: &mut MachineHistory, facts: &Facts, update: &Update) {
     // A rotation changes the configuration, and is in the history as an operation.
     let is_rotating = facts.cluster.as_ref().is_ok_and(rotation::is_unfinished);
     let has_open_edits = open_change(history).is_some_and(|change| !change.is_drift());
-    if is_same_change || is_rotating || has_open_edits {
+    if is_rotating || has_open_edits {
         return;
     }
     if !is_drift(facts, update) {

@@ -228,6 +228,18 @@ fn only_a_correction_by_ichor_is_noted_as_drift() {
 }
 
 #[test]
+fn drift_right_after_another_change_is_noted() {
+    let mut worker = Worker::with("machine: {nodeLabels: {a: b}}");
+    worker.edit("machine: {nodeLabels: {a: b}, sysctls: {vm.x: \"1\"}}");
+    worker.reconcile();
+    SYSCTL.clone_into(&mut worker.runs);
+    worker.reconcile();
+    let drift = last_change(&worker.machine).expect("the drift");
+    assert!(drift.is_drift() && drift.received_at.is_some(), "{drift:?}");
+    assert_eq!(worker.receipts(), [2]);
+}
+
+#[test]
 fn a_failure_stays_with_its_change_after_the_revert() {
     let mut worker = Worker::with(SYSCTL);
     worker.edit(OTHER_SYSCTL);

@@ -99,7 +99,7 @@ const WITHOUT_STEP: [WithoutStep; 12] = [
     WithoutStep {
         source: "health",
         remedy_in_message: "",
-        never_asks: "Healthy NotKnown NotRunning Unhealthy Unreachable",
+        never_asks: "DownForOperation Healthy NotKnown NotRunning Unhealthy Unreachable",
     },
 ];
 

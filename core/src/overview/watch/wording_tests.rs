@@ -407,7 +407,7 @@ fn an_operation_of_the_reboot_policy_has_a_line_only_if_it_has_failed() {
         (Level::InProgress, false, false),
     ] {
         let mut operation = json!({
-            "metadata": {"name": "x"}, "status": {"phase": "InProgress"},
+            "metadata": {"name": "x", "generateName": "reboot-policy-"}, "status": {"phase": "InProgress"},
             "spec": {"clusterRef": {"name": "prod"}, "kind": "reboot", "rollingReboot": {"onlyRequired": true}},
         });
         if is_automatic {
