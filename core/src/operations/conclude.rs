@@ -158,6 +158,8 @@ fn without_step_details(entry: MachineOperationStatus) -> MachineOperationStatus
         // boot ID lets the reboot policy and the overview see that, so they do not ask for another
         // reboot.
         boot_id: entry.boot_id,
+        // The history names the change that a reboot has delivered.
+        change: entry.change,
         name: entry.name,
         hostname: entry.hostname,
         phase: entry.phase,
@@ -250,13 +252,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_machine_that_is_done_keeps_its_old_boot_and_loses_its_record() {
+    fn a_machine_that_is_done_keeps_its_old_boot_and_its_change_and_loses_its_record() {
         let done = without_step_details(MachineOperationStatus {
             boot_id: Some("boot-1".to_owned()),
+            change: Some("change-1".to_owned()),
             recorded_request: Some("Reboot".to_owned()),
             ..MachineOperationStatus::default()
         });
         assert_eq!(done.boot_id.as_deref(), Some("boot-1"));
+        assert_eq!(done.change.as_deref(), Some("change-1"));
         assert_eq!(done.recorded_request, None);
     }
 }
