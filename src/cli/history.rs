@@ -74,7 +74,9 @@ pub async fn run(args: &HistoryArgs) -> anyhow::Result<Outcome> {
             .iter()
             .find(|entry| entry.id == *id)
             .with_context(|| {
-                let list = ichor_command(&list, namespace);
+                let machine = args.machine.as_ref();
+                let flag = machine.map_or_default(|name| format!(" --machine {name}"));
+                let list = ichor_command(&format!("{list}{flag}"), namespace);
                 format!("the history of {subject} has no entry {id}. To see the IDs: {list}")
             })?;
         match format {
@@ -91,6 +93,9 @@ pub async fn run(args: &HistoryArgs) -> anyhow::Result<Outcome> {
             None => cluster_table(entries),
         };
         print_lines(table.lines())?;
+        if let Some(gap) = &history.gap {
+            remark(&format!("\n{gap}."));
+        }
         let show = ichor_command(&format!("{list} --show ID"), namespace);
         remark(&format!("\nTo see an entry with all its machines: {show}"));
     }

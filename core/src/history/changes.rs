@@ -3,6 +3,7 @@
 use super::authors::Declarations;
 use super::last_change;
 use super::link::{Arrival, arrivals_since, change_with_edit};
+use super::unseen::is_unseen;
 use crate::last_change::{ChangeState, reboot_record};
 use ichor_crds::text::bounded;
 use ichor_crds::{
@@ -48,7 +49,7 @@ pub(super) fn collect(
         }
         open.extend(numbers);
     }
-    update_outcomes(&mut changes, &open, declared.machines);
+    update_outcomes(&mut changes, &open, declared);
     changes
 }
 
@@ -183,12 +184,18 @@ fn add_settings(content: &mut ChangeContent, of_machine: &ChangeContent) {
 struct Tally<'a> {
     pending: i32,
     received: i32,
+    /// Whether a machine has yet to find the change, which may or may not concern it.
+    is_unseen: bool,
     /// The first machine on which the change has failed.
     failed: Option<&'a TalosMachine>,
 }
 
 /// Updates the counts and the outcome of the changes with the `open` numbers.
-fn update_outcomes(changes: &mut [ClusterChange], open: &BTreeSet<i64>, all: &[&TalosMachine]) {
+fn update_outcomes(
+    changes: &mut [ClusterChange],
+    open: &BTreeSet<i64>,
+    declared: &Declarations<'_>,
+) {
     let open_changes = changes.iter().filter(|it| open.contains(&it.number));
     let Some(oldest) = open_changes.map(|change| change.seen_at.0).min() else {
         return;
@@ -199,7 +206,11 @@ fn update_outcomes(changes: &mut [ClusterChange], open: &BTreeSet<i64>, all: &[&
         .unwrap_or(oldest);
     let mut machine_count = 0;
     let mut tallies: BTreeMap<i64, Tally<'_>> = BTreeMap::new();
-    for machine in all.iter().filter(|machine| machine.is_approved()) {
+    for machine in declared
+        .machines
+        .iter()
+        .filter(|machine| machine.is_approved())
+    {
         machine_count += 1;
         for (number, arrival) in arrivals_since(changes, machine, since) {
             let tally = tallies.entry(number).or_default();
@@ -214,7 +225,11 @@ fn update_outcomes(changes: &mut [ClusterChange], open: &BTreeSet<i64>, all: &[&
         }
     }
     for change in changes.iter_mut().filter(|it| open.contains(&it.number)) {
-        let tally = tallies.remove(&change.number).unwrap_or_default();
+        let mut edits = change.content.edits.iter();
+        let tally = Tally {
+            is_unseen: edits.any(|edit| is_unseen(edit, declared)),
+            ..tallies.remove(&change.number).unwrap_or_default()
+        };
         update_outcome(change, &tally, machine_count);
     }
 }
@@ -232,7 +247,7 @@ fn update_outcome(change: &mut ClusterChange, tally: &Tally<'_>, machine_count: 
     let has_failed_before = change.outcome == ChangeOutcome::Failed;
     change.outcome = if tally.failed.is_some() {
         ChangeOutcome::Failed
-    } else if tally.pending > 0 {
+    } else if tally.pending > 0 || tally.is_unseen {
         ChangeOutcome::Pending
     } else if change.changed_machines == 0 {
         ChangeOutcome::Superseded

@@ -10,6 +10,7 @@ mod changes;
 mod link;
 #[cfg(test)]
 mod tests;
+mod unseen;
 
 pub use authors::Declarations;
 pub use link::{Arrival, arrivals, change_of_reboot};
@@ -18,8 +19,8 @@ use crate::common::requester::Stamp;
 use changes::reboot_id;
 use ichor_crds::text::bounded;
 use ichor_crds::{
-    ApprovalRecord, ClusterHistory, DriftCorrection, HISTORY_MAX, MachineChange, TalosCluster,
-    TalosMachine, USER_MAX, VersionChange,
+    ApprovalRecord, ClusterHistory, DriftCorrection, HISTORY_MAX, MachineChange, Source,
+    TalosCluster, TalosMachine, USER_MAX, VersionChange,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt as _;
@@ -49,8 +50,16 @@ pub fn collect(declared: &Declarations<'_>) -> Option<Box<ClusterHistory>> {
 pub fn is_affected_by(before: &TalosMachine, now: &TalosMachine) -> bool {
     last_change(before) != last_change(now)
         || link::receipts(before) != link::receipts(now)
+        || rendered_from(before) != rendered_from(now)
         || reboot_id(before) != reboot_id(now)
         || Stamp::of_decision(&before.metadata) != Stamp::of_decision(&now.metadata)
+}
+
+/// Returns what the configuration of a machine was last rendered from.
+fn rendered_from(machine: &TalosMachine) -> &[Source] {
+    let status = machine.status.as_ref();
+    let history = status.and_then(|status| status.history.as_ref());
+    history.map_or(&[], |history| &history.sources)
 }
 
 /// Returns the history in the status of a cluster.

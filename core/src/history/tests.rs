@@ -163,6 +163,31 @@ fn a_change_is_pending_until_every_machine_has_it_and_outlives_them() {
 }
 
 #[test]
+fn a_change_is_pending_while_a_machine_has_yet_to_find_it() {
+    let mut cluster = Cluster::of(3);
+    let before: Box<[_]> = [sources::of_cluster(&cluster.object)].into();
+    let edit = cluster.edit("a", "alice");
+    let patch = sources::of_patch(&cluster.patches[0]);
+    let after: Box<[_]> = [before[0].clone(), patch.clone()].into();
+    cluster.notes(0).sources = after.clone();
+    cluster.notes(1).sources = before.clone();
+    cluster.find(0, &[&edit], &["x=1"]);
+    cluster.receive(0, false);
+    assert_eq!(cluster.outcomes(), [(Pending, 1, 1)]);
+    // The edit changes nothing on the second machine, and the third one has no configuration.
+    cluster.notes(1).sources = after;
+    assert_eq!(cluster.outcomes(), [(Applied, 1, 1)]);
+
+    cluster.patches.clear();
+    cluster.notes(0).sources = before.clone();
+    cluster.find(0, &[&sources::edit(&patch, EditAction::Removed)], &[]);
+    cluster.receive(0, false);
+    assert_eq!(cluster.outcomes()[1], (Pending, 1, 1));
+    cluster.notes(1).sources = before;
+    assert_eq!(cluster.outcomes()[1], (Applied, 1, 1));
+}
+
+#[test]
 fn a_revert_ends_a_change_as_far_as_it_had_come() {
     for (first_machine, want) in [
         (None, (Superseded, 0, 2)),

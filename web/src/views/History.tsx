@@ -85,7 +85,7 @@ function EntryRow({ entry, cluster, machine }: { entry: HistoryEntry; cluster?: 
       >
         <Badge tone={tone}>{humanize(entry.outcome)}</Badge>
         <Button size="compact-sm" variant="subtle" aria-expanded={isOpen} onClick={() => setOpen(!isOpen)}>
-          Details
+          {isOpen ? "Hide details" : "Details"}
         </Button>
       </Row>
       {isOpen && <EntryDetails entry={entry} cluster={cluster} machine={machine} />}
@@ -100,10 +100,10 @@ function EntryDetails({ entry, cluster, machine }: { entry: HistoryEntry; cluste
     (signal) => api.history.listHistory({ cluster, machine, id: entry.id }, { signal }),
     entry.outcome,
   );
-  const machines = response?.entries[0]?.machines ?? [];
+  const { machines, details } = response?.entries[0] ?? entry;
   return (
     <Stack gap="xs" pl={32} pb="sm">
-      <Facts facts={[{ label: "when", values: [localTime(entry)] }, ...entry.details]} />
+      <Facts facts={[{ label: "ID", values: [entry.id] }, { label: "when", values: [localTime(entry)] }, ...details]} />
       <Failure error={error} />
       {machines.length > 0 && (
         <Table aria-label="Machines of the entry">
@@ -123,5 +123,5 @@ function EntryDetails({ entry, cluster, machine }: { entry: HistoryEntry; cluste
 }
 
 function localTime({ time }: HistoryEntry | HistoryMachine): string {
-  return time && new Date(time).toLocaleString();
+  return time && new Date(time).toLocaleString(undefined, { timeZoneName: "short" });
 }

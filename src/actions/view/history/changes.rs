@@ -12,6 +12,7 @@ use ichor_crds::{
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
 use std::collections::BTreeMap;
+use std::num::NonZero;
 
 /// Number of edits that the title of a change names.
 const EDITS_IN_TITLE: usize = 2;
@@ -34,8 +35,13 @@ pub(super) fn changes(changes: &[ClusterChange], machines: &[TalosMachine]) -> V
             }
         }
     }
-    for entry in entries.values_mut() {
-        sort_by_time(&mut entry.machines);
+    for stored in changes {
+        if let Some(entry) = entries.get_mut(&stored.number) {
+            sort_by_time(&mut entry.machines);
+            let listed = entry.machines.iter().filter_map(|got| got.time).count();
+            let changed = usize::try_from(stored.changed_machines).unwrap_or_default();
+            entry.removed_machines = NonZero::new(changed.saturating_sub(listed));
+        }
     }
     entries.into_values().collect()
 }
@@ -45,13 +51,14 @@ fn change(change: &ClusterChange) -> Entry {
     let edited_at = edits.iter().filter_map(|edit| edit.at.as_ref()).max();
     let time = edited_at.unwrap_or(&change.seen_at).0;
     let users = edits.iter().filter_map(|edit| edit.by.clone()).collect();
-    let count = format!("{} of {}", change.changed_machines, change.machines);
+    let (changed, total) = (change.changed_machines, change.machines);
+    let count = (changed < total).then(|| format!("{changed} of {total}"));
     let (outcome, level, progress) = match change.outcome {
-        ChangeOutcome::Pending => ("Pending", Level::InProgress, Some(count)),
+        ChangeOutcome::Pending => ("Pending", Level::InProgress, count),
         ChangeOutcome::Applied => ("Applied", Level::Working, None),
         ChangeOutcome::Failed => ("Failed", Level::Broken, None),
         ChangeOutcome::Superseded => ("Superseded", Level::Inactive, None),
-        ChangeOutcome::Incomplete => ("Incomplete", Level::Inactive, Some(count)),
+        ChangeOutcome::Incomplete => ("Incomplete", Level::Inactive, count),
     };
     let mut title = title(&change.content);
     if let Some(initial) = title.get_mut(..1) {

@@ -6,6 +6,7 @@ use ichor_core::overview::Level;
 use ichor_crds::{ChangeContent, ChangedSetting, Edit, EditAction, SourceKind};
 use k8s_openapi::jiff::Timestamp;
 use serde::Serialize;
+use std::num::NonZero;
 
 /// Something that has happened. Its JSON is the output of `ichor history`. The texts are not escaped.
 #[derive(Clone, Debug, Serialize)]
@@ -55,6 +56,9 @@ pub struct Entry {
     pub decision: Option<Decision>,
     /// What has happened on each machine, in that order.
     pub machines: Vec<OnMachine>,
+    /// Number of other machines that got the change. Their times were deleted with them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub removed_machines: Option<NonZero<usize>>,
 }
 
 /// The kinds of entries.
@@ -157,6 +161,7 @@ impl Entry {
             changes: Vec::new(),
             decision: None,
             machines: Vec::new(),
+            removed_machines: None,
         }
     }
 
@@ -218,11 +223,16 @@ impl Entry {
             let user = user_in_words(&decision.by);
             format!("by {user}, {}", second(decision.at))
         });
+        let removed = self.removed_machines.map(|count| match count.get() {
+            1 => "1 machine that got the change and was removed later".to_owned(),
+            _ => format!("{count} machines that got the change and were removed later"),
+        });
         let mut rows = vec![
-            lines("cause", self.cause.iter().cloned()),
+            lines("note", self.cause.iter().cloned()),
             lines("edits", edits),
             lines("settings", settings),
             lines(self.decision_label(), decision),
+            lines("not listed", removed),
         ];
         rows.retain(|row| row.values != Values::Separate(Vec::new()));
         rows.extend(self.delivered_row());

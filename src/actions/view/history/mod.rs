@@ -17,6 +17,7 @@ use crate::actions::api::error::{ActionError, bounded};
 use crate::actions::api::find::find_machine;
 use crate::actions::api::object::{Namespaced, of_cluster};
 use crate::actions::text::rows::{Row, Values, visible};
+use entry::OnMachine;
 use ichor_core::overview::minute;
 use ichor_core::{InPart, Parsed, history};
 use ichor_crds::{MachineReclaim, TalosCluster, TalosMachine, TalosOperation};
@@ -46,13 +47,22 @@ pub struct History {
     pub cluster: String,
     /// The entries, newest first.
     pub entries: Vec<Entry>,
+    /// Which changes the history of a machine lacks, because a TalosMachine was deleted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub gap: Option<String>,
 }
 
 /// Reads a history with the permissions of the user.
 pub async fn read(client: &Client, namespace: &str, query: Query<'_>) -> anyhow::Result<History> {
     if let Some(name) = query.machine {
-        let machine = find_machine(client, namespace, query.cluster, name).await?;
-        return of_machine(client, &machine).await;
+        return match find_machine(client, namespace, query.cluster, name).await {
+            Ok(machine) => of_machine(client, &machine).await,
+            Err(missing @ ActionError::Unresolved(_)) => {
+                let history = of_removed_machine(client, namespace, query.cluster, name).await;
+                history.ok_or_else(|| missing.into())
+            }
+            Err(error) => Err(error.into()),
+        };
     }
     let cluster = find_cluster(client, namespace, query.cluster).await?;
     let mut machines = Vec::new();
@@ -64,6 +74,7 @@ pub async fn read(client: &Client, namespace: &str, query: Query<'_>) -> anyhow:
         // Only some kinds of entries have their machines now.
         for entry in &mut history.entries {
             entry.machines.clear();
+            entry.removed_machines = None;
         }
     }
     Ok(history)
@@ -74,8 +85,34 @@ async fn of_machine(client: &Client, machine: &TalosMachine) -> anyhow::Result<H
     let name = machine.spec.cluster_ref.as_ref().map(|it| it.name.as_str());
     let cluster = find_cluster(client, &namespace, name).await?;
     let mut history = with_requests(client, &cluster, std::slice::from_ref(machine)).await?;
-    keep_machine(&mut history.entries, &machine.name_any());
+    let name = machine.name_any();
+    keep_machine(&mut history.entries, |other| other.name == name);
+    // An older entry is from a time when the same machine had another object.
+    let oldest = history.entries.last().map(|entry| entry.time);
+    history.gap = machine
+        .creation_timestamp()
+        .filter(|created| oldest.is_some_and(|time| time < created.0))
+        .map(|created| {
+            let time = minute(created.0);
+            format!("Changes before {time} are not listed: this TalosMachine was created then")
+        });
     Ok(history)
+}
+
+/// Returns what a cluster still knows about a machine without an object, or `None` if that is nothing.
+async fn of_removed_machine(
+    client: &Client,
+    namespace: &str,
+    cluster: Option<&str>,
+    name: &str,
+) -> Option<History> {
+    let cluster = find_cluster(client, namespace, cluster).await.ok()?;
+    let mut history = with_requests(client, &cluster, &[]).await.ok()?;
+    keep_machine(&mut history.entries, |other| {
+        other.name == name || other.label() == name
+    });
+    history.gap = Some("Changes are not listed: the TalosMachine has been deleted".to_owned());
+    (!history.entries.is_empty()).then_some(history)
 }
 
 /// Reads the operations and reclaims of a cluster, and returns its history.
@@ -93,6 +130,7 @@ async fn with_requests(
     Ok(History {
         cluster: cluster.name_any(),
         entries: entries(cluster, machines, &operations, &reclaims),
+        gap: None,
     })
 }
 
@@ -139,9 +177,10 @@ fn entries(
 }
 
 /// Keeps the entries that concern a machine, and in them only the times of that machine.
-fn keep_machine(entries: &mut Vec<Entry>, name: &str) {
+fn keep_machine(entries: &mut Vec<Entry>, is_wanted: impl Fn(&OnMachine) -> bool) {
     entries.retain_mut(|entry| {
-        entry.machines.retain(|machine| machine.name == name);
+        entry.machines.retain(&is_wanted);
+        entry.removed_machines = None;
         !entry.machines.is_empty()
     });
 }

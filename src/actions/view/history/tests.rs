@@ -49,7 +49,7 @@ fn story() -> Vec<Entry> {
         "status": {"format": 1, "history": {
             "approvals": [{"at": at(0), "machine": "uuid-of-worker-1", "hostname": "worker-1", "role": "worker", "by": "bob"}],
             "changes": [
-                {"number": 1, "seenAt": at(1), "outcome": "Applied", "machines": 2, "changedMachines": 2, "rebootIDs": ["abc"], "cause": "proxy\u{1b}[2J",
+                {"number": 1, "seenAt": at(1), "outcome": "Applied", "machines": 3, "changedMachines": 3, "rebootIDs": ["abc"], "cause": "proxy\u{1b}[2J",
                  "content": {"edits": [edit(1, "Added", Some(FLUX))], "settings": [{"path": "machine.env.A"}, {"path": "machine.env.B"}]}},
                 {"number": 2, "seenAt": at(30), "outcome": "Pending", "machines": 2, "changedMachines": 1,
                  "content": {"edits": [edit(2, "Removed", None)], "settings": [{"path": "machine.env.A", "removed": true}]}},
@@ -130,7 +130,7 @@ fn a_cluster_lists_what_has_happened_newest_first() {
 #[test]
 fn a_machine_lists_only_what_concerns_it_with_its_own_times() {
     let mut entries = story();
-    keep_machine(&mut entries, "uuid-of-worker-1");
+    keep_machine(&mut entries, |machine| machine.name == "uuid-of-worker-1");
     let lines = entries.iter().map(|entry| {
         let [machine] = &entry.machines[..] else {
             panic!("{entry:?}")
@@ -160,10 +160,11 @@ fn the_details_have_each_machine_and_escape_what_users_wrote() {
         "  when        2026-12-01 12:01:00 UTC",
         "  who         service account kustomize-controller",
         "  outcome     Applied",
-        "  cause       proxy\\u{1b}[2J",
+        "  note        proxy\\u{1b}[2J",
         "  edits       patch env added by service account kustomize-controller",
         "  settings    machine.env.A",
         "              machine.env.B",
+        "  not listed  1 machine that got the change and was removed later",
         "  machines    worker-1   2026-12-01 12:03:00 UTC   applied",
         "              cp-1       2026-12-01 12:04:00 UTC   applied",
     ];

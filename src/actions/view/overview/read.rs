@@ -177,7 +177,7 @@ async fn read_namespace(
     let all = &ListParams::default();
     reader
         .add_and_visit(all, |operation| {
-            pending.add_operation(operation, clock::now())
+            pending.add_operation(operation, clock::now());
         })
         .await?;
     let mut clusters = Vec::new();

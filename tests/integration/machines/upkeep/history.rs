@@ -134,5 +134,24 @@ async fn the_history_outlives_the_events_and_the_controller() -> Result<()> {
         "a value that may be secret is stored"
     );
     let unknown = run(&bob, &["history", "--show", "change-99"], "").await?;
-    check_output(&unknown, 1, &["has no entry change-99", "ichor history"])
+    check_output(&unknown, 1, &["has no entry change-99", "ichor history"])?;
+
+    let machine = ["talosmachine", worker.uuid(), "-n", NAMESPACE];
+    let abandon = [
+        &["annotate"][..],
+        &machine,
+        &["ichor.maesh.dev/abandon=true"],
+    ];
+    admin.run(&abandon.concat()).await?;
+    admin.run(&[&["delete"][..], &machine].concat()).await?;
+    let shown = run(&bob, &["history", "--show", id], "").await?;
+    check_output(
+        &shown,
+        0,
+        &["1 machine that got the change and was removed"],
+    )?;
+    let former = run(&bob, &["history", "--machine", WORKER], "").await?;
+    check_output(&former, 0, &["past-upgrade", "Changes are not listed"])?;
+    let unknown = run(&bob, &["history", "--machine", "nobody"], "").await?;
+    check_output(&unknown, 1, &["TalosMachine nobody not found"])
 }

@@ -8,7 +8,7 @@ import { Entries } from "../History";
 
 export function History({ details, bootTime }: { details: GetObjectResponse; bootTime?: string }): JSX.Element {
   return (
-    <div className="columns">
+    <>
       <Section
         title="History"
         side={
@@ -22,6 +22,6 @@ export function History({ details, bootTime }: { details: GetObjectResponse; boo
         <Entries machine={details.name} />
       </Section>
       <Events details={details} />
-    </div>
+    </>
   );
 }
