@@ -32,6 +32,7 @@ mod patch;
 mod power;
 mod pruning;
 mod reclaim;
+mod role;
 mod rollout;
 mod rotation;
 mod rules;
@@ -72,10 +73,10 @@ pub use identity::{IdentityMatch, MachineIdentity};
 pub use machine::{
     Approval, ControllerFault, ControllerWarning, Delivery, DeliveryOutcome, EXPLANATION_MAX,
     EncryptionRecord, FailedChange, HealthState, ImageRecord, InheritedEffects, Install,
-    InstallationRecord, MachineAddressing, MachineHealth, MachineNetwork, MachineRole,
-    RebootRecord, RestartSeries, Restarts, Route, ServersRecord, SettingsRecord, StagePurpose,
-    StageState, StagedRecord, Taint, TalosMachine, TalosMachineSpec, TalosMachineStatus,
-    TrialRecord, TryRecord, UnprovenChange, Verdict,
+    InstallationRecord, MachineAddressing, MachineHealth, MachineNetwork, RebootRecord,
+    RestartSeries, Restarts, Route, ServersRecord, SettingsRecord, StagePurpose, StageState,
+    StagedRecord, Taint, TalosMachine, TalosMachineSpec, TalosMachineStatus, TrialRecord,
+    TryRecord, UnprovenChange, Verdict,
 };
 pub use meta::{LocalReference, condition};
 pub use node_labels::{NODE_ROLE, is_worker_role, kubelet_may_set};
@@ -96,6 +97,7 @@ pub use reclaim::{
     EtcdMemberView, MachineReclaim, MachineReclaimSpec, MachineReclaimStatus, NodeView,
     ReclaimInspection, ReclaimPhase, ReclaimProgress, ResetRecord, ResetTries, VolumeView,
 };
+pub use role::MachineRole;
 pub use rollout::{HealthCheck, MaintenanceWindow};
 pub use rotation::{ClusterCa, RotatedCa, RotatedCas, RotationPass};
 pub use selectable::Selectable;

@@ -4,7 +4,8 @@
 //! module keeps these entries up to date, and turns those of the current batch into tasks.
 
 use super::conclude::{halted, message_with_name, report_progress};
-use super::kinds::{Kind, Planner, Procedure, Request, Scope, is_member, next_stage, planner};
+use super::kinds::{Kind, Planner, Procedure, Request, is_member, next_stage, planner};
+use super::machines_read::{checks_all_schematics, current_batch, machines_to_read, worked_on};
 use super::reboot_policy::{self, is_policy_reboot};
 use super::rules::{missing_cluster, obstacle};
 use super::withdrawal::{WITHDRAWN, is_automatic, is_unwanted, must_withdraw};
@@ -41,76 +42,6 @@ impl From<Report> for Turn {
     fn from(report: Report) -> Self {
         Self::Report(Box::new(report))
     }
-}
-
-/// Returns the names of the machines that the next step must read, or `None` if it must read all
-/// machines of the cluster.
-pub fn machines_to_read(operation: &TalosOperation) -> Option<Vec<String>> {
-    if checks_all_schematics(operation)
-        || replans(operation)
-        || worker_first::may_reorder(operation)
-    {
-        return None;
-    }
-    worked_on(operation)
-}
-
-/// Whether the reboot policy plans its operation again, which requires all machines of the cluster.
-/// The policy does so when no machine is in progress, or after a failure.
-pub fn replans(operation: &TalosOperation) -> bool {
-    let is_working = operation.failure_reason().is_none()
-        && operation
-            .entries()
-            .iter()
-            .any(|entry| entry.phase == InProgress && entry.failed.is_none());
-    is_policy_reboot(operation) && !is_working
-}
-
-/// Whether this is a Talos upgrade in which no machine has got beyond pulling its image. At that
-/// point, the upgrade checks the schematics of all its machines.
-fn checks_all_schematics(operation: &TalosOperation) -> bool {
-    let is_early = |entry: &MachineOperationStatus| match entry.phase {
-        Pending | Held => true,
-        InProgress => entry
-            .step
-            .as_deref()
-            .is_none_or(|step| step == Step::PullImage.id()),
-        _ => false,
-    };
-    matches!(Request::of(&operation.spec), Request::TalosUpgrade(_))
-        && operation.entries().iter().all(is_early)
-}
-
-/// Returns the names of the machines that the next step works on, or `None` for all machines of the
-/// cluster.
-pub fn worked_on(operation: &TalosOperation) -> Option<Vec<String>> {
-    let request = Request::of(&operation.spec);
-    match request.kind().scope {
-        Scope::Node(node) => return Some(node.machine.iter().cloned().collect()),
-        Scope::Replacement(block) => {
-            return Some(vec![block.machine.clone(), block.replacement.clone()]);
-        }
-        Scope::Cluster(_) => {}
-    }
-    let entries = current_batch(operation.entries());
-    let is_planned = !request.is_shutdown() && !entries.is_empty();
-    is_planned.then(|| entries.iter().map(|entry| entry.name.clone()).collect())
-}
-
-/// Returns the machines that are in progress, or else those of the next batch.
-fn current_batch(entries: &[MachineOperationStatus]) -> Vec<&MachineOperationStatus> {
-    let begun: Vec<_> = entries
-        .iter()
-        .filter(|entry| entry.phase == InProgress)
-        .collect();
-    if !begun.is_empty() {
-        return begun;
-    }
-    let pending = || entries.iter().filter(|entry| entry.phase == Pending);
-    let next_batch = pending().next().map(|entry| entry.batch);
-    pending()
-        .filter(|entry| Some(entry.batch) == next_batch)
-        .collect()
 }
 
 /// Decides what an operation does next.

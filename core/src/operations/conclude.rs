@@ -1,5 +1,6 @@
 //! Turns the progress of the machines of an operation into one status.
 
+use super::expected::expected;
 use super::gone::with_remedy;
 use super::kinds::{Kind, all_steps, next_stage, planner};
 use super::reboot_policy::{is_policy_reboot, is_rolling};
@@ -220,7 +221,7 @@ fn set_progress(facts: &OperationFacts, mut draft: Draft) -> Draft {
     let kind = Kind::of(spec);
     let steps = planner(spec, draft.stage()).map_or_default(|planner| planner.steps());
     let prefix = draft.stage().map_or_default(|stage| format!("{stage}: "));
-    let expected = tally::expected(facts, draft.machines());
+    let expected = expected(facts, draft.machines());
     draft.set_expected_machines(expected);
     let entries = draft.machines();
     let describe_step = |entry: &MachineOperationStatus| {

@@ -17,12 +17,14 @@ mod endpoint;
 #[cfg(test)]
 mod endpoint_tests;
 mod entry;
+mod expected;
 mod from_version;
 mod gone;
 #[cfg(test)]
 mod guard_tests;
 mod kinds;
 pub mod late_return;
+mod machines_read;
 pub(crate) mod manual_action;
 mod notices;
 pub(crate) mod policy;
@@ -56,7 +58,7 @@ mod worker_first;
 
 pub(crate) use crate::operations::steps::Wait;
 pub use crate::operations::steps::{Halt, Presence};
-pub use batch::{Turn, machines_to_read, next, replans, worked_on};
+pub use batch::{Turn, next};
 pub use conclude::{Plan, conclude, halted};
 pub(crate) use conflicts::{
     awaits_endpoint, holds_back, holds_configurations, unfinished_cilium_upgrade,
@@ -70,6 +72,7 @@ pub use kinds::{
     step_label,
 };
 pub(crate) use kinds::{Class, SnapshotTime};
+pub use machines_read::{machines_to_read, replans, worked_on};
 pub use notices::{deletion, notices};
 pub use record::answered;
 pub use removal::{with_new_address, with_removal_condition, without_removal_condition};

@@ -20,7 +20,7 @@ pub use status::{
     TalosMachineStatus, TrialRecord, TryRecord, UnprovenChange,
 };
 
-use crate::{DriftPolicy, LocalReference, MachineIdentity};
+use crate::{DriftPolicy, LocalReference, MachineIdentity, MachineRole};
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -158,16 +158,6 @@ pub enum Approval {
     Approved,
     /// The machine may not join a cluster.
     Rejected,
-}
-
-/// Role of a machine in its cluster.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "lowercase")]
-pub enum MachineRole {
-    /// Runs etcd and the Kubernetes control plane.
-    ControlPlane,
-    /// Runs workloads.
-    Worker,
 }
 
 /// Disk to install Talos on, by path or selector, and installer image.

@@ -5,13 +5,13 @@ use crate::fleet::{self, CLUSTER};
 use crate::rollout::operation;
 use crate::scale::{restart, settled_memory};
 use crate::small::time;
-use crate::upkeep::{converged, patch};
+use crate::upkeep::converged;
 use anyhow::{Context as _, Result};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use ichor_crds::{
-    ApprovalRecord, ChangeContent, ChangedSetting, ClusterChange, DriftCorrection, HISTORY_MAX,
-    MachineHistory, Receipt, TalosCluster, TalosMachine, TalosOperation, VersionChange,
-    VersionedComponent,
+    ApprovalRecord, ChangeContent, ChangedSetting, ClusterChange, ClusterHistory, DriftCorrection,
+    HISTORY_MAX, MachineHistory, Receipt, TalosCluster, TalosMachine, TalosOperation,
+    VersionChange, VersionedComponent,
 };
 use ichor_ground::controller::NAMESPACE;
 use ichor_ground::{World, control_plane, eventually};
@@ -60,7 +60,7 @@ pub async fn run(args: Args) -> Result<()> {
 async fn measure(world: &mut World, count: u16, ichor: &Path) -> Result<String> {
     world.options = world.options.clone().with("--machine-probe-interval", "2m");
     restart(world).await?;
-    let (fleet, objects) = fleet::start(&world.plane, count).await?;
+    let (_fleet, objects) = fleet::start(&world.plane, count).await?;
     objects.create(&world.plane).await?;
     converged(&world.controller, count).await?;
     let client = as_controller(world).await?;
@@ -73,12 +73,11 @@ async fn measure(world: &mut World, count: u16, ichor: &Path) -> Result<String> 
     .await?;
     let empty = memory_after_start(world, count).await?;
 
-    // Fifty real rollouts would take hours, so the records of one are repeated.
-    patch(world, fleet.nodes()).await?;
-    converged(&world.controller, count).await?;
-    fill_cluster(&client).await?;
+    // Fifty real rollouts would take hours, so their records are written directly.
+    let last = last_change()?;
+    fill_cluster(&client, &last).await?;
     stream::iter(machines.list(&ListParams::default()).await?)
-        .map(|machine| fill_machine(&machines, machine))
+        .map(|machine| fill_machine(&machines, machine.name_any(), &last))
         .buffer_unordered(8)
         .try_collect::<()>()
         .await?;
@@ -164,15 +163,20 @@ fn edit_id(number: usize) -> i64 {
     500_000_000_000 + i64::try_from(number).unwrap_or_default()
 }
 
-/// Fills each list in the history of the cluster. Every change has as many settings as are listed.
-async fn fill_cluster(client: &Client) -> Result<()> {
+/// Returns the newest change of the history.
+fn last_change() -> Result<ClusterChange> {
+    let now = Timestamp::now().strftime("%FT%TZ").to_string();
+    let edit = json!({"id": edit_id(HISTORY_MAX), "kind": "Patch", "name": "tuning", "action": "Edited", "by": "alice", "at": now});
+    let setting = json!({"path": "machine.sysctls.vm.max_map_count", "value": "262144"});
+    Ok(serde_json::from_value(json!({
+        "number": HISTORY_MAX, "seenAt": now, "content": {"edits": [edit], "settings": [setting]},
+        "outcome": "Applied", "machines": 1, "changedMachines": 1,
+    }))?)
+}
+
+/// Fills each list in the history of the cluster. Every earlier change has as many settings as are listed.
+async fn fill_cluster(client: &Client, last: &ClusterChange) -> Result<()> {
     let clusters = Api::<TalosCluster>::namespaced(client.clone(), NAMESPACE);
-    let mut history = eventually("the change to be in the history", async || {
-        let status = clusters.get(CLUSTER).await?.status.unwrap_or_default();
-        Ok(status.history.filter(|history| !history.changes.is_empty()))
-    })
-    .await?;
-    let real = history.changes.pop().context("a change")?;
     let setting = |number| ChangedSetting {
         path: format!("machine.sysctls.net.core.setting_{number}"),
         value: Some("262144".to_owned()),
@@ -180,25 +184,24 @@ async fn fill_cluster(client: &Client) -> Result<()> {
     };
     let content = ChangeContent {
         settings: (0..ChangeContent::SETTINGS_MAX).map(setting).collect(),
-        ..real.content.clone()
+        ..last.content.clone()
     };
     let earlier = |number: usize| {
         let mut change = ClusterChange {
             number: i64::try_from(number).unwrap_or_default(),
-            seen_at: day_before(real.seen_at.0).into(),
+            seen_at: day_before(last.seen_at.0).into(),
             content: content.clone(),
-            ..real.clone()
+            ..last.clone()
         };
         change.content.edits[0].id = edit_id(number);
         change
     };
-    let last = ClusterChange {
-        number: i64::try_from(HISTORY_MAX)?,
-        ..real.clone()
-    };
-    history.changes = (1..HISTORY_MAX).map(earlier).chain([last]).collect();
+    let changes = (1..HISTORY_MAX)
+        .map(earlier)
+        .chain([last.clone()])
+        .collect();
     let correction = |number| DriftCorrection {
-        at: real.seen_at.clone(),
+        at: last.seen_at.clone(),
         machine: format!("removed-{number}"),
         hostname: None,
         failed: false,
@@ -207,16 +210,20 @@ async fn fill_cluster(client: &Client) -> Result<()> {
             ..content.clone()
         },
     };
-    history.corrections = (0..HISTORY_MAX).map(correction).collect();
+    let corrections = (0..HISTORY_MAX).map(correction).collect();
     let approval = |number| ApprovalRecord {
-        at: real.seen_at.clone(),
+        at: last.seen_at.clone(),
         machine: format!("removed-{number}"),
         hostname: None,
         role: None,
         adopted: false,
         by: Some("alice".to_owned()),
     };
-    history.approvals = (0..HISTORY_MAX).map(approval).collect();
+    let history = ClusterHistory {
+        changes,
+        corrections,
+        approvals: (0..HISTORY_MAX).map(approval).collect(),
+    };
     let status = Patch::Merge(json!({"status": {"history": history}}));
     clusters
         .patch_status(CLUSTER, &PatchParams::default(), &status)
@@ -224,32 +231,33 @@ async fn fill_cluster(client: &Client) -> Result<()> {
     Ok(())
 }
 
-/// Fills the receipts and the versions of a machine.
-async fn fill_machine(machines: &Api<TalosMachine>, machine: TalosMachine) -> Result<()> {
-    let name = machine.name_any();
-    let history = machine
-        .status
-        .and_then(|status| status.history)
-        .context("a history")?;
-    let real = history.receipts.last().context("a receipt")?;
-    let earlier = |number| Receipt {
-        at: day_before(real.at.0).into(),
+/// Fills the history of a machine.
+async fn fill_machine(
+    machines: &Api<TalosMachine>,
+    name: String,
+    last: &ClusterChange,
+) -> Result<()> {
+    let receipt = |number| Receipt {
+        at: match number {
+            HISTORY_MAX => last.seen_at.clone(),
+            _ => day_before(last.seen_at.0).into(),
+        },
         edits: [edit_id(number)].into(),
         failed: false,
     };
-    let receipts: Vec<_> = (1..HISTORY_MAX)
-        .map(earlier)
-        .chain([real.clone()])
-        .collect();
+    let receipts: Vec<_> = (1..=HISTORY_MAX).map(receipt).collect();
+    let change =
+        json!({"seenAt": last.seen_at, "receivedAt": last.seen_at, "content": last.content});
     let version = VersionChange {
-        at: day_before(real.at.0).into(),
+        at: day_before(last.seen_at.0).into(),
         component: VersionedComponent::Talos,
         from: "v1.14.2".to_owned(),
         to: "v1.14.3".to_owned(),
     };
     let versions = vec![version; MachineHistory::VERSIONS_MAX];
-    let status =
-        Patch::Merge(json!({"status": {"history": {"receipts": receipts, "versions": versions}}}));
+    let status = Patch::Merge(
+        json!({"status": {"history": {"lastChange": change, "receipts": receipts, "versions": versions}}}),
+    );
     machines
         .patch_status(&name, &PatchParams::default(), &status)
         .await?;

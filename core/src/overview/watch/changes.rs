@@ -1,8 +1,8 @@
 //! Words the edits of a cluster, and how far each change has come. Both are read from the histories
 //! in the statuses, which decide nothing here either: the machines say when a watch ends.
 
-use super::entries::Tone;
 use super::estimate::Spread;
+use super::tone::Tone;
 use crate::MachineExt as _;
 use crate::common::text::listed;
 use crate::config::sources;

@@ -3,6 +3,7 @@
 use super::changes::Changes;
 use super::pending::{Change, Pending, QUEUE_REASONS};
 use super::time_in_words;
+use super::tone::Tone;
 use crate::common::text::listed;
 use crate::common::time::elapsed;
 use crate::overview::inventory::{CLUSTER, MACHINE, OPERATION, PATCH};
@@ -41,21 +42,6 @@ pub struct Entry {
     pub(super) is_silent: bool,
     pub(super) pace: Pace,
     pub(super) cluster: String,
-}
-
-/// What an entry means for the reader.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Tone {
-    /// Ichor works on the object, or will do so in its turn.
-    Working,
-    /// The object has no work left.
-    Done,
-    /// The object has work for later, such as a scheduled upgrade.
-    Later,
-    /// The user has to act.
-    NeedsUser,
-    /// The object is broken, or its state is not known.
-    Fault,
 }
 
 /// Whether an object has work.

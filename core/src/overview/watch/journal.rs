@@ -1,7 +1,8 @@
 //! Picks the entries that are news to the reader of a watch.
 
 use super::Progress;
-use super::entries::{Entry, Pace, Subject, Tone};
+use super::entries::{Entry, Pace, Subject};
+use super::tone::Tone;
 use std::collections::BTreeMap;
 
 /// What the reader of a watch knows.

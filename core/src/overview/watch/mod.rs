@@ -13,15 +13,16 @@ mod pending;
 mod progress;
 #[cfg(test)]
 mod tests;
+mod tone;
 #[cfg(test)]
 mod wording_tests;
 
-pub use entries::Tone;
 pub use estimate::rollout_time_left;
 pub use journal::Journal;
 pub use leaving::steps_after_leaving;
 pub use pending::Pending;
 pub use progress::Progress;
+pub use tone::Tone;
 
 use crate::common::time::{elapsed, in_words};
 use k8s_openapi::jiff::Timestamp;

@@ -39,8 +39,8 @@ pub(super) fn changes(changes: &[ClusterChange], machines: &[TalosMachine]) -> V
         if let Some(entry) = entries.get_mut(&stored.number) {
             sort_by_time(&mut entry.machines);
             let listed = entry.machines.iter().filter_map(|got| got.time).count();
-            let changed = usize::try_from(stored.changed_machines).unwrap_or_default();
-            entry.removed_machines = NonZero::new(changed.saturating_sub(listed));
+            let total = usize::try_from(stored.changed_machines).unwrap_or_default();
+            entry.removed_machines = NonZero::new(total.saturating_sub(listed));
         }
     }
     entries.into_values().collect()
@@ -51,8 +51,8 @@ fn change(change: &ClusterChange) -> Entry {
     let edited_at = edits.iter().filter_map(|edit| edit.at.as_ref()).max();
     let time = edited_at.unwrap_or(&change.seen_at).0;
     let users = edits.iter().filter_map(|edit| edit.by.clone()).collect();
-    let (changed, total) = (change.changed_machines, change.machines);
-    let count = (changed < total).then(|| format!("{changed} of {total}"));
+    let (done, total) = (change.changed_machines, change.machines);
+    let count = (done < total).then(|| format!("{done} of {total}"));
     let (outcome, level, progress) = match change.outcome {
         ChangeOutcome::Pending => ("Pending", Level::InProgress, count),
         ChangeOutcome::Applied => ("Applied", Level::Working, None),
