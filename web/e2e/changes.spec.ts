@@ -107,8 +107,9 @@ test("after a failed change, the first button of each page leads to the revert",
   await page.goto(`${local.url}/clusters/prod/history`);
   const entries = section(page, "Newest first").locator(".rows > div");
   await expect(entries.nth(0)).toContainText("Patch edited editedBy alice");
-  await expect(entries.nth(1)).toContainText(/machine.kubelet.extraArgs.no-such-flag.*Failed/s);
+  await expect(entries.nth(1)).toContainText(/maxPods removed, and 1 more setting.*Failed/s);
   await press(entries.nth(1), "Details");
+  await expect(entries.nth(1)).toContainText("machine.kubelet.extraArgs.no-such-flag");
   const machineRows = page.getByRole("table", { name: "Machines of the entry" }).getByRole("row");
   await expect(machineRows).toHaveText([/^worker-\d.*\d:\d\d.*failed$/]);
   await inspect(page, "history");
