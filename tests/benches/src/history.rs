@@ -96,10 +96,10 @@ async fn measure(world: &mut World, count: u16, ichor: &Path) -> Result<String> 
         }
     }
     // The first run fills kubectl's cache of the API's resources.
-    let [list, one, peer] = times.map(|times| median(times.into_iter().skip(1)));
+    let [all, one, peer] = times.map(|times| median(times.into_iter().skip(1)));
     Ok(format!(
-        "| {count} | {list:.0} ms | {one:.0} ms | {peer:.0} ms | {:.2} | {empty:.1} MiB | {full:.1} MiB | {:.2} |",
-        list / peer,
+        "| {count} | {all:.0} ms | {one:.0} ms | {peer:.0} ms | {:.2} | {empty:.1} MiB | {full:.1} MiB | {:.2} |",
+        all / peer,
         full / empty
     ))
 }
