@@ -459,7 +459,10 @@ pub struct TalosClusterStatus {
     pub cni_handover_allowed: Option<bool>,
     /// The last changes, corrections of drift and approvals, for "ichor history".
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub history: Option<Box<crate::ClusterHistory>>,
+    // Every reconcile of a machine copies its cluster, so the copies share this large field.
+    #[serde(with = "crate::history::shared")]
+    #[schemars(with = "Option<crate::ClusterHistory>")]
+    pub history: Option<std::sync::Arc<crate::ClusterHistory>>,
     /// Conditions. "Ready" is true while Ichor can manage the cluster, and "Healthy" while all approved machines are healthy.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]

@@ -29,6 +29,24 @@ pub struct ClusterHistory {
     pub approvals: Vec<ApprovalRecord>,
 }
 
+/// Stores a shared history like any other field.
+pub(crate) mod shared {
+    use super::ClusterHistory;
+    use serde::{Deserialize as _, Deserializer, Serialize as _, Serializer};
+    use std::sync::Arc;
+
+    type Field = Option<Arc<ClusterHistory>>;
+
+    #[allow(clippy::ref_option, reason = "serde passes a reference to the field")]
+    pub(crate) fn serialize<S: Serializer>(field: &Field, to: S) -> Result<S::Ok, S::Error> {
+        field.as_deref().serialize(to)
+    }
+
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Field, D::Error> {
+        Ok(Option::<ClusterHistory>::deserialize(from)?.map(Arc::new))
+    }
+}
+
 /// Edits that were made together, and that change the configuration of at least one machine.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]

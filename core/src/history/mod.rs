@@ -25,9 +25,10 @@ use ichor_crds::{
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt as _;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// Returns the history of a cluster, with all that its machines have to add.
-pub fn collect(declared: &Declarations<'_>) -> Option<Box<ClusterHistory>> {
+pub fn collect(declared: &Declarations<'_>) -> Option<Arc<ClusterHistory>> {
     let stored = of_cluster(declared.cluster).cloned().unwrap_or_default();
     let machines = declared.machines.iter().copied();
     let history = ClusterHistory {
@@ -43,7 +44,7 @@ pub fn collect(declared: &Declarations<'_>) -> Option<Box<ClusterHistory>> {
             |approval| (approval.at.clone(), approval.machine.clone()),
         ),
     };
-    (history != ClusterHistory::default()).then(|| Box::new(history))
+    (history != ClusterHistory::default()).then(|| Arc::new(history))
 }
 
 /// Whether an update of a machine may add to the history of its cluster.

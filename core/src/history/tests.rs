@@ -95,7 +95,7 @@ impl Cluster {
             .into();
     }
 
-    fn collected(&self) -> Option<Box<ClusterHistory>> {
+    fn collected(&self) -> Option<Arc<ClusterHistory>> {
         collect(&Declarations {
             cluster: &self.object,
             machines: &Vec::from_iter(&self.machines),
@@ -114,7 +114,7 @@ impl Cluster {
             .clone_from(&history);
         assert_eq!(self.collected(), history, "at rest");
         self.minute += 1;
-        *history.unwrap_or_default()
+        Arc::unwrap_or_clone(history.unwrap_or_default())
     }
 
     fn outcomes(&mut self) -> Vec<(ChangeOutcome, i32, i32)> {

@@ -321,7 +321,7 @@ impl ClusterReconciler {
         &self,
         cluster: &TalosCluster,
         machines: &[&TalosMachine],
-    ) -> Option<Box<ClusterHistory>> {
+    ) -> Option<Arc<ClusterHistory>> {
         let name = cluster.name_any();
         let (patches, storages) = (self.patches.all(), self.storages.all());
         let patches: Vec<_> = patches
