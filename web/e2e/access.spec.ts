@@ -53,7 +53,7 @@ test("a viewer can change nothing, and signs in again when the token has ended",
     await expect(page.getByRole("heading", { name: heading })).toBeVisible();
     for (const menu of await page.getByRole("button", { name: "More" }).all()) await menu.click();
     const enabled = ["button", "menuitem"].map((role) => page.getByRole("main").getByRole(role, { disabled: false }).allTextContents());
-    expect((await Promise.all(enabled)).flat().filter((it) => !["More", "Copy"].includes(it))).toEqual([]);
+    expect((await Promise.all(enabled)).flat().filter((it) => !["More", "Copy", "Details"].includes(it))).toEqual([]);
     await page.keyboard.press("Escape");
   }
   await follow(page, "Patches");

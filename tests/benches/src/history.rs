@@ -1,5 +1,6 @@
 //! Measures `ichor history` beside `kubectl get`, and what a full history adds to the memory of the controller.
 
+use crate::confirm::now;
 use crate::figures::median;
 use crate::fleet::{self, CLUSTER};
 use crate::rollout::operation;
@@ -113,7 +114,7 @@ async fn memory_after_start(world: &mut World, count: u16) -> Result<f64> {
         tokio::time::sleep(Duration::from_millis(20) * count.into()).await;
         samples.push(settled_memory(&world.controller).await?.now);
     }
-    Ok(median(samples.into_iter()))
+    Ok(median(samples))
 }
 
 /// Returns a client that may write statuses [only-controller-writes-status].
@@ -165,7 +166,7 @@ fn edit_id(number: usize) -> i64 {
 
 /// Returns the newest change of the history.
 fn last_change() -> Result<ClusterChange> {
-    let now = Timestamp::now().strftime("%FT%TZ").to_string();
+    let now = now().strftime("%FT%TZ").to_string();
     let edit = json!({"id": edit_id(HISTORY_MAX), "kind": "Patch", "name": "tuning", "action": "Edited", "by": "alice", "at": now});
     let setting = json!({"path": "machine.sysctls.vm.max_map_count", "value": "262144"});
     Ok(serde_json::from_value(json!({

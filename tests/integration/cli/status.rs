@@ -61,14 +61,9 @@ async fn a_viewer_sees_one_state_of_machines_clusters_and_the_controller() -> Re
         .await?;
 
     let output = status_with(&viewer, "Cluster prod: healthy, only watched").await?;
-    check_output(
-        &output,
-        3,
-        &[
-            "needs you: no backup No snapshot, CAs valid until",
-            "WAITING FOR MANUAL ACTION Cluster prod etcd has no backup",
-        ],
-    )?;
+    let headline = "needs you: no backup No snapshot, CAs valid until";
+    let task = "WAITING FOR MANUAL ACTION Cluster prod etcd has no backup";
+    check_output(&output, 3, &[headline, task])?;
     let external =
         json!({"metadata": {"annotations": {"ichor.maesh.dev/external-backup": "true"}}});
     ensure!(

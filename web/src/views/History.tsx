@@ -84,7 +84,7 @@ function EntryRow({ entry, cluster, machine }: { entry: HistoryEntry; cluster?: 
         }
       >
         <Badge tone={tone}>{humanize(entry.outcome)}</Badge>
-        <Button size="compact-sm" variant="subtle" aria-expanded={isOpen} onClick={() => setOpen(!isOpen)}>
+        <Button size="compact-sm" variant="default" aria-expanded={isOpen} onClick={() => setOpen(!isOpen)}>
           {isOpen ? "Hide details" : "Details"}
         </Button>
       </Row>
