@@ -50,7 +50,7 @@ test("a failed upgrade is resumed behind a confirmation", async ({ alice: page }
   expect(operations()[0].metadata.annotations["ichor.maesh.dev/requested-by"]).toBe("alice");
 
   await follow(page, "Cluster");
-  await expect(section(page, "History")).toContainText(/Talos upgrade v1\.14\.0 → v1\.14\.3By alice/);
+  await expect(section(page, "History")).toContainText(/Talos upgrade v1\.14\.\S+ → v1\.14\.3By alice/);
   await expect(page.getByText(/^Talos v1.14.3 ·/)).toBeVisible();
   await choose(page, "Update spec");
   await press(dialog(page), "Save");

@@ -1,29 +1,36 @@
 //! Finds the version that runs before an upgrade, for its history.
 
 use super::kinds::Request;
+use crate::MachineExt;
 use crate::common::version::numbers;
-use ichor_crds::{TalosCluster, TalosOperationSpec};
+use ichor_crds::{TalosCluster, TalosMachine, TalosOperationSpec};
 
 /// Returns the version that an upgrade replaces. Of several, that is the newest, because a machine
 /// with an `upgradeHold` may be far behind. `None` if the version stays, or for another operation.
-pub(super) fn from_version(spec: &TalosOperationSpec, cluster: &TalosCluster) -> Option<String> {
-    let status = cluster.status.as_ref()?;
+pub(super) fn from_version(
+    spec: &TalosOperationSpec,
+    cluster: &TalosCluster,
+    machines: &[TalosMachine],
+) -> Option<String> {
     let request = Request::of(spec);
-    let running = if let Request::TalosUpgrade(_) = request {
-        status.talos_versions.as_slice()
+    let machines = machines.iter().filter(|machine| machine.is_approved());
+    let running: Vec<&str> = if let Request::TalosUpgrade(_) = request {
+        machines.filter_map(MachineExt::talos_version).collect()
     } else if let Request::KubernetesUpgrade(_) = request {
-        status.kubernetes_versions.as_slice()
+        machines
+            .filter_map(MachineExt::kubernetes_version)
+            .collect()
     } else if let Request::CiliumUpgrade(_) = request {
-        status.cilium_version.as_slice()
+        vec![cluster.status.as_ref()?.cilium_version.as_deref()?]
     } else {
         return None;
     };
     let target = request.version()?.trim_start_matches('v');
     running
-        .iter()
+        .into_iter()
         .filter(|version| version.trim_start_matches('v') != target)
         .max_by_key(|version| numbers(version))
-        .cloned()
+        .map(str::to_owned)
 }
 
 #[cfg(test)]
@@ -51,11 +58,19 @@ mod tests {
             let cluster = json!({
                 "metadata": {"name": "prod"},
                 "spec": {"endpoint": "https://10.5.0.2:6443", "talosVersion": "v1.14.3", "kubernetesVersion": "v1.36.1", "secretsBundleRef": {"name": "prod"}, "kubernetesAccess": "bundle"},
-                "status": {"talosVersions": talos_versions, "kubernetesVersions": ["v1.35.4"]},
             });
+            let machine = |version| {
+                let machine = json!({
+                    "metadata": {"name": "a"}, "spec": {"approval": "Approved", "identity": {"uuid": "a"}},
+                    "status": {"format": 1, "talosVersion": version, "kubernetesVersion": "v1.35.4"},
+                });
+                serde_json::from_value(machine).expect("a machine")
+            };
+            let machines: Vec<TalosMachine> = talos_versions.iter().map(machine).collect();
             let found = from_version(
                 &serde_json::from_value(spec).expect("a spec"),
                 &serde_json::from_value(cluster).expect("a cluster"),
+                &machines,
             );
             assert_eq!(found.as_deref(), want, "{talos_versions:?}");
         }

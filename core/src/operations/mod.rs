@@ -179,7 +179,8 @@ impl OperationFacts {
             .any(TalosOperationStatus::has_started)
             && let Some(cluster) = &self.cluster
         {
-            draft.set_from_version(from_version::from_version(&self.operation.spec, cluster));
+            let version = from_version::from_version(&self.operation.spec, cluster, &self.machines);
+            draft.set_from_version(version);
         }
         draft
     }
