@@ -6,6 +6,7 @@ use crate::actions::api::refusal::in_plain_words;
 use crate::actions::config::StoreError;
 use crate::runtime::api_server::describe_auth;
 use connectrpc::{ConnectError, ErrorCode};
+use ichor_core::common::text::capitalized;
 use ichor_crds::text::escape_lines;
 use kube::client::AuthError;
 
@@ -111,11 +112,12 @@ fn plain_message(message: &str) -> String {
         .fold(message, |text, prefix_end| {
             text.split_once(prefix_end).map_or(text, |(_, rest)| rest)
         });
-    let mut plain = in_plain_words(text);
+    let plain = in_plain_words(text);
     // If a leading field path was replaced with words, capitalize them as the start of a sentence.
     let starts_with_field = text.starts_with("spec.") && !plain.starts_with("spec.");
-    if starts_with_field && let Some(first) = plain.get_mut(..1) {
-        first.make_ascii_uppercase();
+    if starts_with_field {
+        capitalized(plain)
+    } else {
+        plain
     }
-    plain
 }

@@ -48,6 +48,14 @@ pub(crate) fn shorten(text: &str, max: usize) -> String {
     format!("{cut} and {missing} more characters")
 }
 
+/// Returns a text that begins with a capital, if it begins with an ASCII letter.
+pub fn capitalized(mut text: String) -> String {
+    if let Some(first) = text.get_mut(..1) {
+        first.make_ascii_uppercase();
+    }
+    text
+}
+
 /// Lists the first names, and the number of the others.
 pub fn listed(names: &[String]) -> String {
     const NAMED: usize = 8;

@@ -4,7 +4,7 @@
 //! cluster. It knows the IDs of edits. An ID repeats if a field of a cluster or a machine returns to
 //! an earlier value, so the time decides between several changes with that ID.
 
-use super::last_change;
+use super::{last_change, of_machine};
 use ichor_crds::{ChangeOutcome, ClusterChange, Edit, Receipt, TalosMachine};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
@@ -108,9 +108,5 @@ fn has_id(change: &ClusterChange, id: i64) -> bool {
 }
 
 pub(super) fn receipts(machine: &TalosMachine) -> &[Receipt] {
-    machine
-        .status
-        .as_ref()
-        .and_then(|status| status.history.as_ref())
-        .map_or_default(|history| &*history.receipts)
+    of_machine(machine).map_or_default(|history| &*history.receipts)
 }

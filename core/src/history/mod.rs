@@ -19,8 +19,8 @@ use crate::common::requester::Stamp;
 use changes::reboot_id;
 use ichor_crds::text::bounded;
 use ichor_crds::{
-    ApprovalRecord, ClusterHistory, DriftCorrection, HISTORY_MAX, MachineChange, Source,
-    TalosCluster, TalosMachine, USER_MAX, VersionChange,
+    ApprovalRecord, ClusterHistory, DriftCorrection, HISTORY_MAX, MachineChange, MachineHistory,
+    Source, TalosCluster, TalosMachine, USER_MAX, VersionChange,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt as _;
@@ -57,10 +57,8 @@ pub fn is_affected_by(before: &TalosMachine, now: &TalosMachine) -> bool {
 }
 
 /// Returns what the configuration of a machine was last rendered from.
-fn rendered_from(machine: &TalosMachine) -> &[Source] {
-    let status = machine.status.as_ref();
-    let history = status.and_then(|status| status.history.as_ref());
-    history.map_or(&[], |history| &history.sources)
+pub(crate) fn rendered_from(machine: &TalosMachine) -> &[Source] {
+    of_machine(machine).map_or_default(|history| &*history.sources)
 }
 
 /// Returns the history in the status of a cluster.
@@ -68,19 +66,19 @@ pub fn of_cluster(cluster: &TalosCluster) -> Option<&ClusterHistory> {
     cluster.status.as_ref()?.history.as_deref()
 }
 
+/// Returns the history in the status of a machine.
+pub fn of_machine(machine: &TalosMachine) -> Option<&MachineHistory> {
+    machine.status.as_ref()?.history.as_deref()
+}
+
 /// Returns the change that a machine has yet to get, or has got last.
 pub fn last_change(machine: &TalosMachine) -> Option<&MachineChange> {
-    let history = machine.status.as_ref()?.history.as_ref()?;
-    history.last_change.as_deref()
+    of_machine(machine)?.last_change.as_deref()
 }
 
 /// Returns the last changes of a machine's versions, oldest first.
 pub fn version_changes(machine: &TalosMachine) -> &[VersionChange] {
-    machine
-        .status
-        .as_ref()
-        .and_then(|status| status.history.as_ref())
-        .map_or_default(|history| &*history.versions)
+    of_machine(machine).map_or_default(|history| &*history.versions)
 }
 
 /// Returns the approval of a machine, if admission has recorded it.

@@ -7,7 +7,7 @@ use crate::MachineExt as _;
 use crate::cluster::manifests::source_machine;
 use crate::common::text::listed;
 use crate::operations::steps::delivery::NO_LONGER_NEEDED;
-use crate::operations::tally::{Tally, is_counted};
+use crate::operations::tally::{counted, is_counted};
 use crate::talos::membership::is_powered_off;
 use ichor_crds::{
     MachineOperationPhase, MachineOperationStatus, MachineRole, TalosCluster, TalosMachine,
@@ -89,7 +89,7 @@ pub(super) fn result(outcome: &str, machines: &[MachineOperationStatus]) -> Stri
         .iter()
         .filter(|entry| entry.phase == MachineOperationPhase::Completed)
         .count();
-    let total = Tally::new(machines, None).total;
+    let total = counted(machines);
     let result = format!("{completed} of {total} selected machines {outcome}");
     with_notes(result, machines)
 }

@@ -4,7 +4,7 @@
 use super::estimate::Spread;
 use super::tone::Tone;
 use crate::MachineExt as _;
-use crate::common::text::listed;
+use crate::common::text::{capitalized, listed};
 use crate::config::sources;
 use crate::history::{self, Arrival};
 use crate::overview::Inventory;
@@ -114,8 +114,7 @@ impl Changes {
     }
 
     fn add_sources(&mut self, machine: &TalosMachine) {
-        let history = machine.status.as_ref().and_then(|it| it.history.as_ref());
-        let sources = history.into_iter().flat_map(|history| &history.sources);
+        let sources = history::rendered_from(machine).iter();
         for source in sources.filter(|it| it.kind == SourceKind::Patch) {
             let revisions = self.rendered.entry(source.name.clone()).or_default();
             revisions.insert(source.revision);
@@ -226,9 +225,5 @@ fn title(change: &ClusterChange, inventory: &Inventory) -> String {
         }
     };
     let edits: Vec<String> = change.content.edits.iter().map(describe).collect();
-    let mut title = listed(&edits);
-    if let Some(first) = title.get_mut(..1) {
-        first.make_ascii_uppercase();
-    }
-    title
+    capitalized(listed(&edits))
 }

@@ -4,6 +4,7 @@ use super::entry::{Entry, Kind, OnMachine, edit, first_setting};
 use crate::actions::machine::inspection::role_name;
 use crate::actions::text::rows::{Row, paragraph, row};
 use ichor_core::MachineExt as _;
+use ichor_core::common::text::capitalized;
 use ichor_core::history::{self, Arrival};
 use ichor_core::overview::{Level, minute};
 use ichor_crds::{
@@ -60,10 +61,7 @@ fn change(change: &ClusterChange) -> Entry {
         ChangeOutcome::Superseded => ("Superseded", Level::Inactive, None),
         ChangeOutcome::Incomplete => ("Incomplete", Level::Inactive, count),
     };
-    let mut title = title(&change.content);
-    if let Some(initial) = title.get_mut(..1) {
-        initial.make_ascii_uppercase();
-    }
+    let title = capitalized(title(&change.content));
     Entry {
         level,
         progress,
@@ -211,8 +209,7 @@ pub(in crate::actions::view) fn last_change_row(machine: &TalosMachine) -> Optio
         return Some(paragraph("changed", &text));
     }
     // `status.appliedAt` lacks the changes that came with a reboot.
-    let history = machine.status.as_ref()?.history.as_ref();
-    let received = history.and_then(|history| history.receipts.last());
+    let received = history::of_machine(machine).and_then(|history| history.receipts.last());
     let time = machine.applied_at().max(received.map(|got| got.at.0))?;
     Some(row("changed", minute(time)))
 }
