@@ -3,7 +3,7 @@
 use crate::MachineRole;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::KubeSchema;
-use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// Maximum number of entries in each list of a history.
@@ -272,9 +272,8 @@ pub struct MachineHistory {
     /// Generation of the machine's spec in that render.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub generation: Option<i64>,
-    /// The change that the machine has yet to get, or has got last. Its content is as in status.history.changes of the TalosCluster.
+    /// The change that the machine has yet to get, or has got last.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(schema_with = "opaque_object")]
     pub last_change: Option<Box<MachineChange>>,
     /// When the machine got its last changes, oldest first.
     #[serde(default, skip_serializing_if = "<[_]>::is_empty")]
@@ -291,16 +290,6 @@ impl MachineHistory {
     pub const SOURCES_MAX: usize = 1024;
     /// Maximum number of changes of versions.
     pub const VERSIONS_MAX: usize = 12;
-}
-
-/// Returns a schema without fields. It keeps the CRD of machines small enough for `kubectl apply`.
-/// Only the controller writes a status, so the API server has nothing to check.
-fn opaque_object(_: &mut SchemaGenerator) -> Schema {
-    json_schema!({
-        "type": "object",
-        "x-kubernetes-map-type": "atomic",
-        "x-kubernetes-preserve-unknown-fields": true,
-    })
 }
 
 /// An upgrade or a downgrade of a machine.
@@ -345,7 +334,7 @@ pub struct Source {
 }
 
 /// A difference between the declared configuration of a machine and the one that it ran.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct MachineChange {
     /// Time when Ichor found the last edit, or the drift.

@@ -859,12 +859,105 @@ spec:
                     format: int64
                     type: integer
                   lastChange:
-                    description: >-
-                      The change that the machine has yet to get, or has got last. Its content is as
-                      in status.history.changes of the TalosCluster.
+                    description: The change that the machine has yet to get, or has got last.
+                    properties:
+                      content:
+                        description: The edited objects, and the settings that differed.
+                        properties:
+                          edits:
+                            description: The edited objects. Drift has none.
+                            items:
+                              description: The edit of one object.
+                              properties:
+                                action:
+                                  description: "Added or Removed: the object begins or ceases to apply to a machine. Edited: its spec has changed. SecretEdited: the Secret of a patch has."
+                                  enum:
+                                  - Added
+                                  - Edited
+                                  - SecretEdited
+                                  - Removed
+                                  type: string
+                                at:
+                                  description: >-
+                                    Time of the edit. Absent if that is not known. A machine knows it only for its
+                                    own spec.
+                                  format: date-time
+                                  type: string
+                                by:
+                                  description: >-
+                                    User who has made the edit. Absent if that is not known. A machine knows it
+                                    only for its own spec.
+                                  maxLength: 256
+                                  type: string
+                                id:
+                                  description: Hash of the object's state after the edit. It is the same for all machines.
+                                  format: int64
+                                  type: integer
+                                kind:
+                                  description: Kind of the object.
+                                  enum:
+                                  - Cluster
+                                  - Machine
+                                  - Labels
+                                  - Patch
+                                  - Storage
+                                  - Other
+                                  type: string
+                                name:
+                                  description: Name of the object.
+                                  maxLength: 253
+                                  type: string
+                              required:
+                              - action
+                              - id
+                              - kind
+                              - name
+                              type: object
+                            maxItems: 16
+                            type: array
+                          hasMoreEdits:
+                            description: Whether more objects were edited than are listed.
+                            type: boolean
+                          hasMoreSettings:
+                            description: Whether more settings change than are listed.
+                            type: boolean
+                          settings:
+                            description: The changed settings.
+                            items:
+                              description: A setting that a change sets or removes.
+                              properties:
+                                path:
+                                  description: Path of the setting.
+                                  maxLength: 160
+                                  type: string
+                                removed:
+                                  description: Whether the change removes the setting.
+                                  type: boolean
+                                value:
+                                  description: New value. Absent if it may be secret, differs between machines, or is removed.
+                                  maxLength: 100
+                                  type: string
+                              required:
+                              - path
+                              type: object
+                            maxItems: 10
+                            type: array
+                        type: object
+                      correctionFailed:
+                        description: "For drift: whether its correction has failed."
+                        type: boolean
+                      receivedAt:
+                        description: Time when the machine got the change. Absent until then.
+                        format: date-time
+                        type: string
+                      seenAt:
+                        description: Time when Ichor found the last edit, or the drift.
+                        format: date-time
+                        type: string
+                    required:
+                    - content
+                    - seenAt
                     type: object
-                    x-kubernetes-map-type: atomic
-                    x-kubernetes-preserve-unknown-fields: true
                   receipts:
                     description: When the machine got its last changes, oldest first.
                     items:

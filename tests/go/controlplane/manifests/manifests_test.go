@@ -42,8 +42,10 @@ func TestRepeatedApply(t *testing.T) {
 		t.Errorf("kubectl diff: %s%s", differs, failure)
 	}
 
+	// The API server's own response has the annotations and the managed fields, but not kubectl's indentation.
 	var crds struct{ Items []json.RawMessage }
-	if err := json.Unmarshal([]byte(plane.Kubectl(t, "get", "crds", "-o", "json")), &crds); err != nil {
+	response := plane.Kubectl(t, "get", "--raw", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions")
+	if err := json.Unmarshal([]byte(response), &crds); err != nil {
 		t.Fatal(err)
 	}
 	for _, crd := range crds.Items {
