@@ -58,7 +58,7 @@ pub use inventory::{Inventory, Part};
 pub use keys::Keys;
 pub use leaf::size_comparison;
 pub use merged::MergedField;
-pub use patch::{MergeConflict, Patch, RankedPatch, merge_conflicts};
+pub use patch::{MergeConflict, Patch, RankedPatch, Written, merge_conflicts};
 pub use protect::{Circumstances, Forbidden, Protected, Trial, protected_changes};
 pub use reject::{
     DENIED_API_SERVER_ARGUMENTS, Finding, Rejection, Weight, findings, findings_allowing,

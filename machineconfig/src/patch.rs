@@ -2,8 +2,10 @@
 
 mod conflicts;
 mod operations;
+mod overriding;
 
 pub use conflicts::{MergeConflict, merge_conflicts};
+pub use overriding::Written;
 
 use crate::config::{Config, Document, Id};
 use crate::delete::{self, Delete, Missing};

@@ -12,6 +12,7 @@ use crate::review::denial::{Denial, FailedLookup};
 use crate::review::object_names::named;
 use crate::state::Inner;
 use ichor_certs::bundle::ValueError;
+use ichor_core::config::fleet::BlockVerdicts;
 use ichor_core::{InPart, Parsed};
 use ichor_crds::{COPIED, GROUP, LocalReference, TalosCluster};
 use k8s_openapi::api::authentication::v1::UserInfo;
@@ -161,6 +162,11 @@ impl<'a> Lookups<'a> {
     /// The permit of a review that listed a large part of a kind, to keep until the objects are dropped.
     pub(crate) fn permit(&self) -> Option<Arc<OwnedSemaphorePermit>> {
         self.broad.get().cloned().flatten()
+    }
+
+    /// The verdicts on blocks of patches, if the stored objects never change.
+    pub(crate) fn block_verdicts(&self) -> Option<Arc<BlockVerdicts>> {
+        self.state.caches.block_verdicts.clone()
     }
 
     /// Runs the rules on a separate thread, because they are slow with what was found.

@@ -216,7 +216,7 @@ impl Objects {
 
     /// Like [`Self::render`], but skips the tests of patches that `tested` has already seen pass.
     /// Use this for many renders with the same patches.
-    pub(crate) fn render_using(
+    pub fn render_using(
         &self,
         current: Option<&Config>,
         secrets: &Secrets,
@@ -256,7 +256,18 @@ impl Objects {
         current: Option<&Config>,
         secrets: &Secrets,
     ) -> Result<Config, ConfigurationError> {
-        let config = self.render(current, secrets)?;
+        self.render_complete_using(current, secrets, &TestedPatches::default())
+    }
+
+    /// Like [`Self::render_complete`], but skips the tests of patches that `tested` has already
+    /// seen pass.
+    pub fn render_complete_using(
+        &self,
+        current: Option<&Config>,
+        secrets: &Secrets,
+        tested: &TestedPatches,
+    ) -> Result<Config, ConfigurationError> {
+        let config = self.render_using(current, secrets, tested)?;
         self.refuse_new_finding(
             |finding| finding.weight == Weight::Incomplete,
             current,

@@ -33,5 +33,5 @@ mod static_addresses;
 pub mod subnets;
 pub(crate) mod tags;
 pub mod target;
-pub(crate) mod tested;
+pub mod tested;
 pub mod untried;

@@ -20,7 +20,7 @@ pub(super) type Tested<'a> = (&'a TalosConfigPatch, Rc<Patch>);
 /// A cache of the patches that pass their tests on every machine of a role. The tests take several
 /// times as long as a render.
 #[derive(Default)]
-pub(crate) struct TestedPatches(RefCell<HashMap<Inputs, Rc<Patch>>>);
+pub struct TestedPatches(RefCell<HashMap<Inputs, Rc<Patch>>>);
 
 /// The key of the cache: everything that the test of a cached patch depends on.
 #[derive(PartialEq, Eq, Hash)]

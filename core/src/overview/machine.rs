@@ -147,6 +147,8 @@ pub struct MachineDigest {
     /// Whether the machine is not healthy, and has a pending or staged change, such as a revert, for
     /// which a person must reboot it.
     pub(super) awaits_repair_by_reboot: bool,
+    /// Whether Ichor has staged a change because an earlier one has broken the machine.
+    pub(super) has_staged_repair: bool,
     pub(super) awaits: Awaits,
     /// Whether `tryAgain` in `spec.accept` would send a failed change to the machine.
     pub(super) offers_try_again: bool,
@@ -221,6 +223,7 @@ impl MachineDigest {
             is_unsafe_to_reboot: unsafe_to_reboot(machine).is_some(),
             is_about_to_need_reboot: is_about_to_need_reboot(machine),
             awaits_repair_by_reboot: awaits_repair_by_reboot(machine),
+            has_staged_repair: has_staged_repair(machine),
             awaits: what_change_awaits(machine),
             offers_try_again: offers_try_again(machine),
             has_role: spec.role.is_some(),
@@ -481,17 +484,18 @@ fn has_failed_change(machine: &TalosMachine) -> bool {
     ChangeState::of(machine).failure().is_some() || has_only_failed_try(machine)
 }
 
+fn has_staged_repair(machine: &TalosMachine) -> bool {
+    staged_record(machine).is_some_and(|staged| {
+        staged.purpose == Some(StagePurpose::Repair)
+            && staged.boot_id.as_deref() == machine.boot_id()
+    })
+}
+
 fn awaits_repair_by_reboot(machine: &TalosMachine) -> bool {
     let needs_reboot = match ready(machine).map(|ready| ready.reason.as_str()) {
         Some(reason::REBOOT_REQUIRED) => true,
         // This reason hides all others, so only the stage shows the need.
-        Some(reason::NOT_RUNNING) => {
-            !awaits_policy_reboot(machine)
-                && staged_record(machine).is_some_and(|staged| {
-                    staged.purpose == Some(StagePurpose::Repair)
-                        && staged.boot_id.as_deref() == machine.boot_id()
-                })
-        }
+        Some(reason::NOT_RUNNING) => !awaits_policy_reboot(machine) && has_staged_repair(machine),
         Some(_) | None => false,
     };
     // Without a separate cause, a plain reboot is not the remedy.

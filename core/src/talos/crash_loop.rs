@@ -15,7 +15,7 @@ const VISIBLE_MAX: Duration = Duration::from_mins(2);
 /// What keeps exiting on a machine.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Exits {
-    /// The services of Talos, each with the time for which it has kept exiting.
+    /// The services of Talos, each with the time for which it has kept exiting, or has been given up.
     pub services: Vec<(String, Duration)>,
     /// Whether the API server has kept exiting, or has not started, for minutes.
     pub has_api_server: bool,
@@ -31,7 +31,7 @@ impl Exits {
         };
         if let Some(service) = REQUIRED_SERVICES.into_iter().find(has_lasted) {
             return Some(format!(
-                "its service {service} keeps exiting. The log has the cause: ichor machine logs {}{} {service}",
+                "its service {service} has failed to start. The log has the cause: ichor machine logs {}{} {service}",
                 machine.label(),
                 namespace_flag(machine.metadata.namespace.as_deref())
             ));

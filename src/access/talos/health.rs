@@ -145,8 +145,8 @@ impl Machines {
             );
         Exits {
             services: services
-                .into_iter()
-                .map(|service| (service.id, service.exiting_for))
+                .iter()
+                .map(|service| (service.id.clone(), service.failing_for(clock::now())))
                 .collect(),
             has_api_server: is_suspect
                 && self

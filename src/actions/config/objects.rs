@@ -6,6 +6,7 @@ use super::secret::read_secrets;
 use crate::actions::api::cluster::find_cluster;
 use crate::actions::api::error::bounded;
 use crate::actions::api::object::of_cluster;
+use ichor_core::MachineExt as _;
 use ichor_core::config::configuration::Objects;
 use ichor_core::config::patch_text::is_unread;
 use ichor_core::config::target::applies;
@@ -35,6 +36,17 @@ pub async fn read(client: &Client, mut machine: TalosMachine) -> Result<Objects,
         patches,
         storages,
     })
+}
+
+impl ClusterObjects {
+    /// Returns what [`read`] would return for one of these machines.
+    pub fn as_read_for(&self, machine: &TalosMachine) -> Objects {
+        let mut objects = self.objects(machine);
+        if machine.kubernetes_version().is_none() {
+            add_first_versions(&mut objects.machine, &self.cluster, &self.machines);
+        }
+        objects
+    }
 }
 
 /// Gives a machine the versions that the control planes among `machines` run, as far as those are known.

@@ -14,6 +14,7 @@ pub use args::{ConfigCommand, patch_file};
 use super::connect::dialer;
 use super::errors;
 use super::objects::{find_machine, remark};
+use crate::actions::api::cluster::find_cluster;
 use crate::actions::api::object::random_name;
 use crate::actions::api::permission;
 use crate::actions::config::{self, Access, ClusterObjects, ConfigError, PatchError, Preview};
@@ -106,13 +107,22 @@ async fn compare_all(args: &DiffArgs, cluster: &str) -> anyhow::Result<ExitCode>
         .connect
         .client(common.kube_context.as_deref())
         .await?;
-    let objects = read_cluster(&client, &common.connect.namespace, Some(cluster)).await?;
+    let namespace = &common.connect.namespace;
+    let cluster = find_cluster(&client, namespace, Some(cluster)).await?;
+    let stored = config::read_cluster(&client, cluster).await?;
+    // A Secret that cannot be read is an error of the machines that need it.
+    let mut with_secrets = stored.clone();
+    config::read_secrets(&client, namespace, &mut with_secrets.patches).await?;
     let mut code = 0;
-    for machine in objects.select(&args.machines)? {
-        let name = machine.name_any();
+    for machine in stored.select(&args.machines)? {
         let shown = machine.label();
         print(&escape_lines(&format!("{shown}:\n")))?;
-        match Box::pin(compare(&name, Some(cluster), common)).await {
+        let comparison = async {
+            let inputs =
+                Inputs::of(client.clone(), with_secrets.as_read_for(&machine), common).await?;
+            compare_inputs(inputs, &stored, common).await
+        };
+        match Box::pin(comparison).await {
             Ok(false) => print("in sync\n")?,
             Ok(true) => code = code.max(1),
             Err(error) => {
@@ -126,12 +136,23 @@ async fn compare_all(args: &DiffArgs, cluster: &str) -> anyhow::Result<ExitCode>
 
 /// Compares the configuration that a machine runs with the rendered one. Returns whether they differ.
 async fn compare(machine: &str, cluster: Option<&str>, args: &CommonArgs) -> anyhow::Result<bool> {
+    let inputs = read(machine, cluster, args).await?;
+    let stored = config::read_cluster(&inputs.client, inputs.objects.cluster.clone()).await?;
+    compare_inputs(inputs, &stored, args).await
+}
+
+/// Does the work of [`compare`]. `stored` has the objects of the machine's cluster.
+async fn compare_inputs(
+    inputs: Inputs,
+    stored: &ClusterObjects,
+    args: &CommonArgs,
+) -> anyhow::Result<bool> {
     let Inputs {
         objects,
         access,
-        client,
         from_file,
-    } = read(machine, cluster, args).await?;
+        ..
+    } = inputs;
     let current = read_current(&objects, &access).await?;
     let found = config::compare(&objects, &current, access.secrets.as_ref())?;
     // Before an adoption, such objects describe nothing of the machine, so nearly every setting differs.
@@ -154,8 +175,7 @@ async fn compare(machine: &str, cluster: Option<&str>, args: &CommonArgs) -> any
     if found.len() >= DIFFERENCES_MAX {
         remark("there may be more differences than are shown");
     }
-    let cluster = config::read_cluster(&client, objects.cluster.clone()).await?;
-    let verdict = cluster.judge(&objects, &current)?;
+    let verdict = stored.judge(&objects, &current)?;
     for note in verdict.notes() {
         remark(&escape_lines(&note));
     }
@@ -295,26 +315,37 @@ async fn read(machine: &str, cluster: Option<&str>, args: &CommonArgs) -> anyhow
     let client = args.connect.client(args.kube_context.as_deref()).await?;
     require_patches(&client, args).await?;
     let machine = find_machine(&client, &args.connect.namespace, cluster, machine).await?;
-    let mut objects = config::read(&client, machine).await?;
-    let from_file = match &args.patch {
-        Some(path) => add_patches(&mut objects, path)?,
-        None => Vec::new(),
-    };
-    require_secrets(&client, &args.connect.namespace, &mut objects.patches).await?;
-    let access = match &args.talosconfig {
-        Some(path) => {
-            let text = file::input(path, "talosconfig")?;
-            Access::with_talosconfig(&text, args.context.as_deref())
-                .with_context(|| format!("{} cannot be used", file::name(path)))?
-        }
-        None => Access::with_bundle(&client, &objects.cluster, clock::now()).await?,
-    };
-    Ok(Inputs {
-        objects,
-        access,
-        client,
-        from_file,
-    })
+    let objects = config::read(&client, machine).await?;
+    Inputs::of(client, objects, args).await
+}
+
+impl Inputs {
+    /// Adds the patches of `--patch` to the objects of a machine, and gets access to its cluster.
+    async fn of(
+        client: kube::Client,
+        mut objects: Objects,
+        args: &CommonArgs,
+    ) -> anyhow::Result<Self> {
+        let from_file = match &args.patch {
+            Some(path) => add_patches(&mut objects, path)?,
+            None => Vec::new(),
+        };
+        require_secrets(&client, &args.connect.namespace, &mut objects.patches).await?;
+        let access = match &args.talosconfig {
+            Some(path) => {
+                let text = file::input(path, "talosconfig")?;
+                Access::with_talosconfig(&text, args.context.as_deref())
+                    .with_context(|| format!("{} cannot be used", file::name(path)))?
+            }
+            None => Access::with_bundle(&client, &objects.cluster, clock::now()).await?,
+        };
+        Ok(Self {
+            objects,
+            access,
+            client,
+            from_file,
+        })
+    }
 }
 
 /// A viewer cannot read the patches. The role that can would not be enough without a talosconfig, so they learn the one that is.

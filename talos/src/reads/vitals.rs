@@ -53,6 +53,19 @@ pub struct ServiceState {
     pub exiting_for: Duration,
 }
 
+impl ServiceState {
+    /// For how long the service has kept exiting, or has been `Failed`. Talos does not start a failed
+    /// service again, as after a forbidden argument of etcd (`Start` in `system/system.go`).
+    pub fn failing_for(&self, now: Timestamp) -> Duration {
+        match self.changed_at {
+            Some(since) if self.state == "Failed" => {
+                since.duration_until(now).try_into().unwrap_or_default()
+            }
+            Some(_) | None => self.exiting_for,
+        }
+    }
+}
+
 /// A mounted file system.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Mount {

@@ -8,6 +8,7 @@ mod admission;
 mod adopt;
 mod audit;
 mod backup;
+mod commands;
 mod configurations;
 mod confirm;
 mod connect;
@@ -57,6 +58,8 @@ enum Part {
     Adopt(adopt::Args),
     /// Back up etcd of several sizes beside talosctl, zstd, age and curl, and print the time and the memory.
     Backup(backup::Args),
+    /// Run each command that reads objects or files with ten times the machines and the patches, and print the times.
+    Commands(commands::Args),
     /// Preview a commit for clusters of several sizes beside `config validate`, and print the times.
     Diff(diff::Args),
     /// Reboot clusters of several sizes, and print the time, the memory and the writes.
@@ -103,6 +106,7 @@ fn main() -> anyhow::Result<()> {
         Part::Volumes(args) => tokio::runtime::Runtime::new()?.block_on(volumes::run(args)),
         Part::Page(args) => tokio::runtime::Runtime::new()?.block_on(page::run(args)),
         Part::Backup(args) => tokio::runtime::Runtime::new()?.block_on(backup::run(args)),
+        Part::Commands(args) => tokio::runtime::Runtime::new()?.block_on(commands::run(args)),
         Part::Adopt(args) => tokio::runtime::Runtime::new()?.block_on(adopt::run(args)),
         Part::Run(args) => tokio::runtime::Runtime::new()?.block_on(run::run(args)),
     }

@@ -49,7 +49,8 @@ impl DryRun {
         }
         settings.lookup_deadline = TIMEOUT;
         settings.request_timeout = TIMEOUT;
-        let caches = fixed::caches(&objects);
+        let mut caches = fixed::caches(&objects);
+        caches.block_verdicts = Some(Arc::default());
         let metrics = Metrics::register(&mut Registry::default());
         let api_server = Arc::new(FakeApiServer(objects));
         Self(lazy_router(WebhookState::new(

@@ -1,6 +1,7 @@
 //! Caches of Ichor's objects, which answer lookups that lead to an admission [refuse-only-after-live-read].
 
 use crate::ports::Selector;
+use ichor_core::config::fleet::BlockVerdicts;
 use ichor_core::{InPart, Parsed};
 use std::any::{Any, TypeId};
 use std::collections::HashMap;
@@ -23,6 +24,8 @@ pub trait Cache<K>: Send + Sync {
 pub struct Caches {
     /// A `Box<dyn Cache<K>>` by the type `K`.
     by_kind: HashMap<TypeId, Box<dyn Any + Send + Sync>>,
+    /// Only the caches of a fixed set of objects have these.
+    pub(crate) block_verdicts: Option<Arc<BlockVerdicts>>,
 }
 
 impl Caches {

@@ -6,12 +6,14 @@
 //! whose patches contain the address are rendered. Host names are compared in
 //! [`crate::machines::patches::hostnames`].
 
+mod blocks;
 #[cfg(test)]
 mod tests;
 mod verdict;
 
 pub use crate::config::claims::Claim;
 pub(crate) use crate::config::claims::{Conflict, claims};
+pub use blocks::{BlockVerdicts, overriding};
 pub use verdict::Verdict;
 
 use crate::MachineExt as _;
@@ -97,6 +99,16 @@ impl<'a> Fleet<'a> {
     pub fn with_patch(mut self, name: &str, patch: Option<&'a TalosConfigPatch>) -> Self {
         self.patches.retain(|patch| patch.name() != name);
         self.patches.extend(patch.map(LazyPatch::new));
+        self
+    }
+
+    /// Removes the patches with these sorted names.
+    #[must_use]
+    pub fn without_patches(mut self, names: &[String]) -> Self {
+        self.patches.retain(|patch| {
+            let found = names.binary_search_by(|name| name.as_str().cmp(patch.name()));
+            found.is_err()
+        });
         self
     }
 

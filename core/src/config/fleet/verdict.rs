@@ -36,9 +36,16 @@ pub struct Verdict {
     /// Whether some machines were not checked, because they cannot be rendered or the work budget
     /// was used up.
     pub is_partial: bool,
+    /// Whether a machine cannot be rendered without the change, so that no problem counts as added.
+    pub is_uncompared: bool,
 }
 
 impl Verdict {
+    /// Whether the change adds neither a refusal nor a warning.
+    pub fn adds_no_problem(&self) -> bool {
+        self.refusals.is_empty() && self.warnings.is_empty() && self.skipped.is_empty()
+    }
+
     /// Returns everything that does not refuse the change. New problems come first, then warnings
     /// that a healthy cluster may keep ([`WarningKind::Lasting`]), then the problems that existed
     /// before.
@@ -74,6 +81,7 @@ impl Verdict {
             push_unique(&mut self.warnings, warning);
         }
         self.is_partial |= other.is_partial;
+        self.is_uncompared |= other.is_uncompared;
     }
 
     /// Records a problem. A problem that existed before the change never refuses the change.
@@ -427,10 +435,12 @@ impl Fleet<'_> {
                 // The old objects could not be rendered, so there is nothing to compare with. Treat
                 // all problems as if they existed before.
                 (Err(_), Ok((after, _))) => {
+                    verdict.is_uncompared = true;
                     verdict.merge(self.judge(machine, &after, &after, refusal_weight));
                 }
                 (before, Err(error)) => {
                     verdict.is_partial = true;
+                    verdict.is_uncompared |= before.is_err();
                     if before.is_ok() {
                         let error = self.concealed(machine).message(&error.to_string());
                         let text =

@@ -77,6 +77,9 @@ pub(crate) fn report(
     settings: &Settings,
 ) -> Report {
     let unhealthy = readiness::unhealthy_hold(facts, settings);
+    // The end of a fault must show as soon beside another hold as without one.
+    let fault_poll =
+        (runs && unhealthy.is_some()).then(|| readiness::polling_interval(facts, settings));
     let hold = match (hold.cloned(), unhealthy) {
         // A change may wait for days, and must not hide a fault meanwhile.
         (Some(hold), Some(fault)) if runs && LONG_WAITS.contains(&hold.reason) => Some(Hold {
@@ -138,6 +141,7 @@ pub(crate) fn report(
     let earlier_deadlines = [
         edits_end_in,
         delivery_poll,
+        fault_poll,
         restarts::crash_interval(facts, settings),
         volumes::grace_period_left(facts, settings),
     ]

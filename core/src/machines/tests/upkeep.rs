@@ -233,6 +233,29 @@ const WAITS: [(&str, Change, &str, bool, Next); 12] = [
 ];
 
 #[test]
+fn a_pending_change_does_not_delay_the_next_reading_of_a_sick_machine() {
+    for (sick_for, want) in [
+        (Duration::ZERO, SETTINGS.watch),
+        (SETTINGS.settle, SETTINGS.recheck),
+    ] {
+        let mut facts = member(joined("controlplane"), "", ENV);
+        running(&mut facts).health.unmet = vec!["staticPods: not ready".to_owned()];
+        facts.ages.unhealthy = sick_for;
+        let report = reported(&facts);
+        let (_, found, message) = ready(&report.status);
+        assert!(message.contains("is not healthy"), "{message}");
+        assert!(
+            message.contains("Unless it repairs this fault"),
+            "{message}"
+        );
+        assert_eq!(
+            (found, report.next),
+            (reason::REBOOT_REQUIRED, Next::After(want))
+        );
+    }
+}
+
+#[test]
 fn record_0060_a_change_waits_for_the_first_reason() {
     let fresh = || member(joined("controlplane"), "", SYSCTL);
     assert_eq!(outcome(&fresh()), ("apply", reason::APPLIED.to_owned()));

@@ -7,6 +7,7 @@ use crate::config::risks;
 use crate::earlier::change::may_have_inherited_change;
 use crate::machines::change::acceptance::accept_command;
 use crate::machines::change::reboot::{pending_id, was_requested};
+use crate::machines::health::readiness::unhealthy_hold;
 use crate::machines::hold::Hold;
 use crate::machines::{Actor, Facts, RebootProgress, Settings, is_rolling};
 use crate::talos::membership::has_joined;
@@ -168,6 +169,9 @@ fn reboot_required(
         "the new configuration requires a reboot, during which etcd has no quorum. Reboot the machine"
     } else if purpose.is_some() {
         "the new configuration is staged, and requires a reboot. Reboot the machine"
+    } else if unhealthy_hold(facts, settings).is_some() {
+        // The machine may only be starting, as after a power cut.
+        "the new configuration requires a reboot. Unless it repairs this fault, wait until the machine is healthy, and then reboot it"
     } else {
         "the new configuration requires a reboot. Reboot the machine"
     };

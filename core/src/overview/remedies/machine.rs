@@ -152,7 +152,7 @@ impl Inventory {
                 self.unless_blocked(cluster, Class::Rollout, reboot.opens(Dialog::Reboot))
             }
             reason::UNHEALTHY | reason::NOT_RUNNING if machine.awaits_repair_by_reboot => {
-                return self.repair_by_reboot_row(name, cluster);
+                return self.repair_by_reboot_row(name, machine);
             }
             reason::NODE_DRIFTED | reason::INSTALL_TIME_ONLY_CHANGE | reason::APPLY_FAILED => {
                 Step::ichor("To see the change", format!("config diff {words}"))
@@ -181,10 +181,17 @@ impl Inventory {
 
     /// Returns the steps for a machine that only another reboot repairs. The operation of its last reboot
     /// may still wait for it, and would never end.
-    fn repair_by_reboot_row(&self, name: &str, cluster: &str) -> Vec<Step> {
+    fn repair_by_reboot_row(&self, name: &str, machine: &MachineDigest) -> Vec<Step> {
+        let cluster = &machine.cluster;
         let why = Step::say("Its change takes effect only when you reboot it");
         let words = self.machine_arguments(name);
-        let reboot = Step::ichor("To reboot", format!("machine reboot {words}"));
+        // A machine may also be sick for another reason, or still be starting after a power cut.
+        let purpose = if machine.has_staged_repair {
+            "To reboot"
+        } else {
+            "Only if that change repairs this fault, reboot now"
+        };
+        let reboot = Step::ichor(purpose, format!("machine reboot {words}"));
         if let Some(operation) = self.blocking_operation(cluster, Class::Direct)
             && let Some(activities) = self.activities.get(operation)
             && activities

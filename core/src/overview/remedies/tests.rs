@@ -228,7 +228,18 @@ fn a_machine_that_only_a_reboot_repairs_gets_steps_that_are_admitted() {
         );
         let cancels = steps.contains("ichor operation cancel x");
         assert_eq!(cancels, needs_cancellation, "{steps}");
+        assert!(!steps.contains("Only if"), "{steps}");
     }
+
+    // After a power cut, a pending change has nothing to do with the fault.
+    let mut starting = sick("RebootRequired");
+    starting["status"]["staged"] = Value::Null;
+    let all = inventory(cluster(), &[starting]);
+    let steps = sentences(&all.machine_steps("a", now()), "ichor-system");
+    assert!(
+        steps.contains("Only if that change repairs this fault"),
+        "{steps}"
+    );
 }
 
 #[test]

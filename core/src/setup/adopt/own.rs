@@ -8,6 +8,7 @@ use super::topics::{self, Reach};
 use super::{Input, Member};
 use crate::config::configuration::Objects;
 use crate::config::patch_text::contract_of;
+use crate::config::tested::TestedPatches;
 use ichor_crds::{PatchSecretRef, TalosCluster};
 use ichor_machineconfig::{Config, Difference, Patch, Setting, derive, diff};
 use kube::ResourceExt;
@@ -100,6 +101,7 @@ fn convert_with_spec(
         cluster: &cluster,
         covers_whole_cluster,
         candidates,
+        tested: TestedPatches::default(),
         names: renderer
             .kept_patches()
             .iter()
@@ -129,6 +131,7 @@ struct FileConverter<'a> {
     /// Whether the candidates are all machines of the cluster.
     covers_whole_cluster: bool,
     candidates: Vec<Candidate<'a>>,
+    tested: TestedPatches,
     /// The patch names that are taken.
     names: HashSet<String>,
 }
@@ -155,20 +158,23 @@ impl FileConverter<'_> {
         let mut why = "it matches no machine".to_owned();
         let mut unaffected = 0;
         for (index, candidate) in self.candidates.iter_mut().enumerate() {
-            let mut objects = candidate.objects.clone();
+            let objects = &mut candidate.objects;
             let mut trial = patches::trial_patch(self.cluster, &objects.machine, file.text.clone());
             trial.metadata.name = Some(file.path.clone());
             trial.spec.priority = priority;
             trial.spec.secret_ref = is_secret.then(|| PatchSecretRef::new(&file.path));
             objects.patches.push(trial);
             let running = &candidate.member.config;
-            match objects.render_complete(Some(running), self.input.secrets) {
+            let result =
+                objects.render_complete_using(Some(running), self.input.secrets, &self.tested);
+            let trial = objects.patches.pop();
+            match result {
                 Ok(rendered) if rendered.same_meaning(&candidate.rendered) => {
                     unaffected += 1;
                 }
                 Ok(rendered) if already_runs_changes(&candidate.rendered, &rendered, running) => {
                     settings.extend(derive(&candidate.rendered, &rendered));
-                    candidate.objects = objects;
+                    objects.patches.extend(trial);
                     candidate.rendered = rendered;
                     matched.push(index);
                 }

@@ -4,6 +4,7 @@
 use super::{Cause, Derived, Described, Input, Member, patches, remedies, specs};
 use crate::config::configuration::Objects;
 use crate::config::target::applies;
+use crate::config::tested::TestedPatches;
 use ichor_crds::{TalosCluster, TalosConfigPatch, TalosMachine};
 use ichor_machineconfig::{
     Circumstances, Config, Patch, Protected, Setting, contract_of, derive, patch_text,
@@ -24,6 +25,7 @@ pub(super) struct Renderer<'a> {
     /// The stored TalosMachines, by UUID.
     machines: HashMap<&'a str, &'a TalosMachine>,
     labels: specs::SharedLabels,
+    tested: TestedPatches,
 }
 
 impl<'a> Renderer<'a> {
@@ -38,6 +40,7 @@ impl<'a> Renderer<'a> {
             kept,
             machines: machines.collect(),
             labels: specs::SharedLabels::of(input.members),
+            tested: TestedPatches::default(),
         }
     }
 
@@ -186,7 +189,7 @@ impl<'a> Renderer<'a> {
         }
         let base = self
             .objects(cluster, machine)
-            .render(Some(&running), self.input.secrets)
+            .render_using(Some(&running), self.input.secrets, &self.tested)
             .map_err(|error| Cause::Other(error.to_string()))?;
         let running = member.config.clone().placed_like(&base);
         Ok((base, running))
@@ -195,18 +198,19 @@ impl<'a> Renderer<'a> {
     /// Fails unless the render of `objects` equals what the member runs. If protected fields
     /// differ, the error names those fields, because they have more specific remedies.
     fn check_matches(&self, objects: &Objects, member: &Member) -> Result<(), Cause> {
-        let other_cause = match objects.update(&member.config, self.input.secrets) {
-            Ok(update) if update.differences.is_empty() => return Ok(()),
-            Ok(update) => Cause::Differs {
-                paths: update
-                    .differences
-                    .into_iter()
-                    .map(|difference| difference.path)
-                    .collect(),
-                why: UNEXPRESSED.to_owned(),
-            },
-            Err(error) => Cause::Other(error.to_string()),
-        };
+        let other_cause =
+            match objects.update_using(&member.config, self.input.secrets, &self.tested) {
+                Ok(update) if update.differences.is_empty() => return Ok(()),
+                Ok(update) => Cause::Differs {
+                    paths: update
+                        .differences
+                        .into_iter()
+                        .map(|difference| difference.path)
+                        .collect(),
+                    why: UNEXPRESSED.to_owned(),
+                },
+                Err(error) => Cause::Other(error.to_string()),
+            };
         let (base, running) = self.base_and_running(&objects.cluster, member, &objects.machine)?;
         let blocking = forbidden_changes(objects, &base, &running);
         let rendered = base.placed_like(&member.config);

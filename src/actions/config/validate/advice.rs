@@ -4,10 +4,13 @@
 //! both make. Its dry run also has no Secrets, and misses the mistakes in them.
 
 use ichor_core::config::configuration::Objects;
-use ichor_core::config::fleet::Fleet;
-use ichor_core::config::patch_text::allowed_by;
+use ichor_core::config::fleet::{BlockVerdicts, Fleet, Verdict, overriding};
+use ichor_core::config::patch_text::{allowed_by, contract_of};
+use ichor_core::config::tested::TestedPatches;
+use ichor_crds::TalosConfigPatch;
 use ichor_machineconfig::{Finding, Secrets, Weight, findings_allowing};
 use kube::ResourceExt as _;
+use std::cell::LazyCell;
 
 /// A warning about a TalosConfigPatch.
 pub(super) struct Advice {
@@ -21,54 +24,78 @@ pub(super) struct Advice {
     pub(super) weight: Weight,
 }
 
-/// Returns the warnings about a machine's configuration that no single inline patch causes.
-pub(super) fn missed_by_admission(objects: &Objects) -> Vec<Advice> {
-    let mut missed = warnings(objects).unwrap_or_default();
-    // Admission cannot tell whether a Secret has a field that is missing.
-    let has_secret = objects
-        .patches
-        .iter()
-        .any(|patch| patch.spec.secret_ref.is_some());
-    let is_unconfirmed = |finding: &Finding| has_secret && finding.weight == Weight::Lacking;
-    for (index, patch) in objects.patches.iter().enumerate() {
-        if missed.is_empty() || patch.spec.secret_ref.is_some() {
+/// Returns the warnings about a machine's configuration that admission has not given.
+pub(super) fn missed_by_admission(objects: &Objects, tested: &TestedPatches) -> Vec<Advice> {
+    let mut ordered: Vec<_> = objects.patches.iter().collect();
+    ordered.sort_by_key(|patch| (patch.spec.priority, &patch.metadata.name));
+    let warnings_with = |patches: &[&TalosConfigPatch]| warnings(objects, patches, tested);
+    let has_secret = ordered.iter().any(|patch| patch.spec.secret_ref.is_some());
+    let overriding = LazyCell::new(|| overriding(&objects.patches));
+    let mut advice = Vec::new();
+    for finding in warnings_with(&ordered).unwrap_or_default() {
+        let is_absent = |&count: &usize| {
+            !warnings_with(&ordered[..count]).is_some_and(|found| found.contains(&finding))
+        };
+        // Bisect for the patch with which the finding appears, after the last one that has ended it.
+        let first = (1..ordered.len())
+            .filter(|count| overriding.contains(&ordered[count - 1].name_any()))
+            .rfind(is_absent)
+            .unwrap_or(0);
+        let counts: Vec<_> = (first..ordered.len()).collect();
+        let needed = first + counts.partition_point(is_absent);
+        // A finding that needs no patch comes from a spec, whose admission reports it.
+        let Some(index) = needed.checked_sub(1) else {
             continue;
-        }
-        let mut others = objects.clone();
-        others.patches.remove(index);
-        if let Some(remaining) = warnings(&others) {
-            missed.retain(|finding| remaining.contains(finding) || is_unconfirmed(finding));
+        };
+        let mut others = ordered.clone();
+        let patch = others.remove(index);
+        let is_inline = patch.spec.secret_ref.is_none();
+        // Admission cannot tell whether a Secret has a field that is missing.
+        let is_unconfirmed = has_secret && finding.weight == Weight::Lacking;
+        let is_reported = is_inline
+            && !is_unconfirmed
+            && warnings_with(&others).is_some_and(|remaining| !remaining.contains(&finding));
+        if !is_reported {
+            advice.push(Advice {
+                patch: patch.name_any(),
+                path: if is_inline {
+                    "spec.patch"
+                } else {
+                    "spec.secretRef"
+                },
+                text: objects.concealed().message(&finding.text),
+                weight: finding.weight,
+            });
         }
     }
-    attribute(objects, missed)
+    advice
 }
 
 /// Returns what admission refuses in the patches from Secrets, such as a harmful value or a wrong
 /// merge. The webhook reads the Secret of a patch, but the dry run of the files does not.
-pub(super) fn refused_in_secrets(objects: &Objects) -> Vec<Advice> {
-    let secrets = Secrets::placeholders("sample");
-    let machine = &objects.machine;
-    let fleet = Fleet::new(&objects.cluster, [], &objects.patches, []);
+pub(super) fn refused_in_secrets(objects: &Objects, tested: &TestedPatches) -> Vec<Advice> {
+    let mut names: Vec<_> = objects
+        .patches
+        .iter()
+        .filter(|patch| patch.spec.secret_ref.is_some())
+        .map(TalosConfigPatch::name_any)
+        .collect();
+    if names.is_empty() {
+        return Vec::new();
+    }
+    names.sort_unstable();
+    let overriding = overriding(&objects.patches);
+    let mut alike = names.clone();
+    alike.retain(|name| !overriding.contains(name));
+    let (blocks, contract) = (BlockVerdicts::default(), contract_of(&objects.cluster.spec));
+    let judge = |block: &[String]| refusals_of(objects, block, tested);
     let mut advice = Vec::new();
-    for (index, patch) in objects.patches.iter().enumerate() {
-        if patch.spec.secret_ref.is_none() {
-            continue;
-        }
-        let mut others = objects.clone();
-        others.patches.remove(index);
-        let without = Fleet::new(&others.cluster, [], &others.patches, []);
-        let mut refusals = fleet.added_merge_conflicts(&without, [machine, machine]);
-        if let Ok(before) = others.render(None, &secrets)
-            && let Ok(after) = objects.render(None, &secrets)
-        {
-            refusals.extend(
-                fleet
-                    .judge(machine, &before, &after, Weight::Invalid)
-                    .refusals,
-            );
-        }
-        advice.extend(refusals.into_iter().map(|text| Advice {
-            patch: patch.name_any(),
+    for name in &names {
+        let verdict = blocks
+            .clearing(name, &alike, contract, |block| Some(judge(block)))
+            .unwrap_or_else(|| judge(std::slice::from_ref(name)));
+        advice.extend(verdict.refusals.into_iter().map(|text| Advice {
+            patch: name.clone(),
             path: "spec.secretRef",
             text,
             weight: Weight::Rejected,
@@ -77,42 +104,46 @@ pub(super) fn refused_in_secrets(objects: &Objects) -> Vec<Advice> {
     advice
 }
 
-/// Removes the patches from the last to the first, and attributes each finding to the patch with
-/// which it disappears. A finding that stays comes from a spec, whose admission reports it.
-fn attribute(objects: &Objects, mut findings: Vec<Finding>) -> Vec<Advice> {
-    if findings.is_empty() {
-        return Vec::new();
-    }
-    let concealed = objects.concealed();
-    let mut earlier = objects.clone();
-    earlier
+/// Returns a verdict with only the refusals that the patches with these names add to a machine.
+fn refusals_of(objects: &Objects, names: &[String], tested: &TestedPatches) -> Verdict {
+    let secrets = Secrets::placeholders("sample");
+    let machine = &objects.machine;
+    let mut others = objects.clone();
+    others
         .patches
-        .sort_by_key(|patch| (patch.spec.priority, patch.name_any()));
-    let mut advice = Vec::new();
-    while !findings.is_empty()
-        && let Some(patch) = earlier.patches.pop()
+        .retain(|patch| !names.contains(&patch.name_any()));
+    let fleet = Fleet::new(&objects.cluster, [], &objects.patches, []);
+    let without = Fleet::new(&others.cluster, [], &others.patches, []);
+    let mut verdict = Verdict {
+        refusals: fleet.added_merge_conflicts(&without, [machine, machine]),
+        ..Verdict::default()
+    };
+    if let Ok(before) = others.render_using(None, &secrets, tested)
+        && let Ok(after) = objects.render_using(None, &secrets, tested)
     {
-        let remaining = warnings(&earlier).unwrap_or_default();
-        let path = match patch.spec.secret_ref {
-            Some(_) => "spec.secretRef",
-            None => "spec.patch",
-        };
-        for finding in findings.extract_if(.., |finding| !remaining.contains(finding)) {
-            advice.push(Advice {
-                patch: patch.name_any(),
-                path,
-                text: concealed.message(&finding.text),
-                weight: finding.weight,
-            });
-        }
+        let judged = fleet.judge(machine, &before, &after, Weight::Invalid);
+        verdict.refusals.extend(judged.refusals);
+    } else {
+        verdict.is_uncompared = true;
     }
-    advice
+    verdict
 }
 
-/// Returns the findings that never refuse a change, or `None` if the objects cannot be rendered.
-fn warnings(objects: &Objects) -> Option<Vec<Finding>> {
+/// Returns the findings that never refuse a change, if the machine gets only `patches`. Returns
+/// `None` if it cannot be rendered with them.
+fn warnings(
+    objects: &Objects,
+    patches: &[&TalosConfigPatch],
+    tested: &TestedPatches,
+) -> Option<Vec<Finding>> {
+    let objects = Objects {
+        machine: objects.machine.clone(),
+        cluster: objects.cluster.clone(),
+        patches: patches.iter().copied().cloned().collect(),
+        storages: objects.storages.clone(),
+    };
     let secrets = Secrets::placeholders("sample");
-    let config = objects.render(None, &secrets).ok()?;
+    let config = objects.render_using(None, &secrets, tested).ok()?;
     let mut findings = findings_allowing(&config, &allowed_by(&objects.patches));
     findings.retain(|finding| finding.weight < Weight::Dependent);
     Some(findings)

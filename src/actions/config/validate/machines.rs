@@ -9,6 +9,7 @@ use super::severity_of_rejection;
 use ichor_core::config::configuration::{ConfigurationError, Objects};
 use ichor_core::config::patch_text::{allowed, concealed, is_unread, parse};
 use ichor_core::config::target::applies;
+use ichor_core::config::tested::TestedPatches;
 use ichor_crds::{
     LocalReference, MachineTarget, TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage,
 };
@@ -63,6 +64,7 @@ pub(super) fn render(all: &mut [Object<'_>], secrets: &[Secret], report: &mut Re
         .filter(|patch| is_unread(&patch.object.spec))
         .count();
 
+    let tested = TestedPatches::default();
     for machine in &machines {
         if !machine.object.is_approved() {
             continue;
@@ -71,7 +73,7 @@ pub(super) fn render(all: &mut [Object<'_>], secrets: &[Secret], report: &mut Re
             continue;
         };
         if inputs.cluster.object.is_managed() && !inputs.has_errors(&has_errors) {
-            inputs.render(all, report);
+            inputs.render(all, &tested, report);
         }
     }
 
@@ -152,7 +154,7 @@ impl<'a> Inputs<'a> {
 
     /// Renders the configuration without the patches whose Secrets were not read. A problem is
     /// reported at the patch or TalosStorage that causes it, and otherwise at the machine.
-    fn render(&self, all: &mut [Object<'_>], report: &mut Report) {
+    fn render(&self, all: &mut [Object<'_>], tested: &TestedPatches, report: &mut Report) {
         let objects = Objects {
             machine: self.machine.object.clone(),
             cluster: self.cluster.object.clone(),
@@ -170,9 +172,9 @@ impl<'a> Inputs<'a> {
         };
         report.rendered += 1;
         let has_unread_patch = objects.patches.len() < self.patches.len();
-        let Some(error) = render_error(&objects) else {
-            let missed = missed_by_admission(&objects).into_iter();
-            for advice in missed.chain(refused_in_secrets(&objects)) {
+        let Some(error) = render_error(&objects, tested) else {
+            let missed = missed_by_admission(&objects, tested).into_iter();
+            for advice in missed.chain(refused_in_secrets(&objects, tested)) {
                 let Some(index) = self.index_of_patch(&advice.patch) else {
                     continue;
                 };
@@ -192,7 +194,7 @@ impl<'a> Inputs<'a> {
             _ => error.to_string(),
         };
         let (index, path) = self
-            .locate_cause(&objects, &error)
+            .locate_cause(&objects, &error, tested)
             .unwrap_or((self.machine.index, "spec"));
         if has_unread_patch && other_patch_may_solve(&error) {
             let text = format!("{text}. A patch in a Secret may solve this");
@@ -207,6 +209,7 @@ impl<'a> Inputs<'a> {
         &self,
         objects: &Objects,
         error: &ConfigurationError,
+        tested: &TestedPatches,
     ) -> Option<(usize, &'static str)> {
         let name = match error {
             ConfigurationError::Patch { name, .. }
@@ -218,7 +221,7 @@ impl<'a> Inputs<'a> {
                 })?;
                 return Some((storage.index, "spec.volumes"));
             }
-            _ => causing_patch(objects, error)?,
+            _ => causing_patch(objects, error, tested)?,
         };
         Some((self.index_of_patch(name)?, "spec.patch"))
     }
@@ -254,11 +257,11 @@ fn fill_in_text_from_secret(
 /// Renders a machine's configuration with placeholder secrets, and returns the error, if any. An
 /// adopted machine is spared the checks for a first installation, because it may already run a
 /// configuration that Ichor would not install.
-fn render_error(objects: &Objects) -> Option<ConfigurationError> {
+fn render_error(objects: &Objects, tested: &TestedPatches) -> Option<ConfigurationError> {
     let secrets = Secrets::placeholders("sample");
     if objects.machine.spec.adopted {
         objects
-            .render_complete(None, &secrets)
+            .render_complete_using(None, &secrets, tested)
             .and_then(|config| objects.refuse_repeats(&config, &secrets))
             .err()
     } else {
@@ -276,7 +279,11 @@ fn other_patch_may_solve(error: &ConfigurationError) -> bool {
 }
 
 /// Returns the name of the last patch without which the machine would not have this error.
-fn causing_patch<'a>(objects: &'a Objects, error: &ConfigurationError) -> Option<&'a String> {
+fn causing_patch<'a>(
+    objects: &'a Objects,
+    error: &ConfigurationError,
+    tested: &TestedPatches,
+) -> Option<&'a String> {
     let names = objects
         .patches
         .iter()
@@ -286,7 +293,7 @@ fn causing_patch<'a>(objects: &'a Objects, error: &ConfigurationError) -> Option
         others
             .patches
             .retain(|patch| patch.metadata.name.as_ref() != Some(name));
-        render_error(&others).as_ref() != Some(error)
+        render_error(&others, tested).as_ref() != Some(error)
     })
 }
 

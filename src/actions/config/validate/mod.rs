@@ -44,8 +44,8 @@ use report::Object;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, HashMap};
 
-/// Maximum number of objects. The work grows quadratically, because each object is compared with
-/// all others.
+/// Maximum number of objects. Each object is compared with all others, and each machine gets all
+/// shared patches.
 const OBJECTS_MAX: usize = 5_000;
 /// The kinds that request a single action. They cannot be checked by the admission rules here,
 /// because those rules depend on the state of the machines.

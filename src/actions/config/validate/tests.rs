@@ -611,6 +611,47 @@ async fn what_talos_will_reject_is_one_error() {
 }
 
 #[tokio::test]
+async fn a_mistake_among_many_patches_is_reported_at_its_own_patch() {
+    let misspelt = "machine: {kubelet: {extraConfig: {maxPod: 200}}}";
+    let deletion = "machine: {kubelet: {extraConfig: {maxPod: {$patch: delete}}}}";
+    let etcd = "cluster: {etcd: {advertisedSubnets: [10.5.0.0/24]}}";
+    let replacement = "[{op: replace, path: /machine/kubelet/extraConfig/maxPod, value: 1}]";
+    let kubelet = |version| {
+        format!("machine: {{kubelet: {{image: 'ghcr.io/siderolabs/kubelet:v{version}'}}}}")
+    };
+    let one_document = CLUSTER.to_owned() + "  versionContract: v1.11\n";
+    #[rustfmt::skip]
+    let cases = [
+        (CLUSTER, MACHINE, &[][..], &[][..]),
+        (CLUSTER, MACHINE, &[(5, misspelt)], &[("patch-05:", "maxPods")]),
+        (CLUSTER, "", &[(5, misspelt)], &[("patch-05:", "maxPods")]),
+        (CLUSTER, MACHINE, &[(0, etcd), (15, misspelt)], &[("patch-00:", "reject"), ("patch-15:", "maxPods")]),
+        (CLUSTER, MACHINE, &[(2, misspelt), (12, misspelt)], &[("patch-02:", "maxPods")]),
+        // The mistake is there without the second half of the patches, too.
+        (CLUSTER, MACHINE, &[(2, misspelt), (9, deletion), (12, misspelt)], &[("patch-12:", "maxPods")]),
+        (CLUSTER, "", &[(2, misspelt), (9, deletion), (12, misspelt)], &[("patch-12:", "maxPods")]),
+        (CLUSTER, MACHINE, &[(2, &kubelet("1.37.0")), (9, &kubelet("1.35.4")), (12, &kubelet("1.37.1"))], &[("patch-12:", "skips a minor release")]),
+        // The machine cannot be rendered without the first half.
+        (&one_document, MACHINE, &[(2, misspelt), (12, replacement)], &[("patch-02:", "maxPods")]),
+    ];
+    for (cluster, machine, special, want) in cases {
+        let mut sources = files(cluster, machine, "");
+        for number in 0..16 {
+            let label = format!("machine: {{nodeLabels: {{label-{number}: a}}}}");
+            let found = special.iter().find(|(at, _)| *at == number);
+            let text = found.map_or(label.as_str(), |(_, text)| text);
+            let name = format!("patch-{number:02}");
+            let object = json!({
+                "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosConfigPatch", "metadata": {"name": name},
+                "spec": {"clusterRef": {"name": "prod"}, "patch": text},
+            });
+            sources.push(Source::new(name, Ok(object.to_string())));
+        }
+        assert_found(&findings(&sources).await, want);
+    }
+}
+
+#[tokio::test]
 async fn a_rejection_is_an_error_unless_a_machine_or_a_secret_may_disprove_it() {
     let time = "machine:\n      time:\n        servers: [time.example.com]";
     let etcd = PATCH.replace(time, "cluster: {etcd: {advertisedSubnets: [10.5.0.0/24]}}");

@@ -2,7 +2,7 @@
 
 use crate::actions::config::ConfigError;
 use crate::actions::text::rows::visible;
-use anyhow::{Context as _, ensure};
+use anyhow::{Context as _, bail};
 use ichor_core::common::text::LogLines;
 use ichor_talos::{Connection, Log};
 use std::collections::VecDeque;
@@ -23,6 +23,26 @@ pub async fn log_names(connection: &Connection) -> Result<Vec<String>, ConfigErr
     names.sort();
     names.insert(0, KERNEL.to_owned());
     Ok(names)
+}
+
+/// Explains why a machine has no log `name`. If that is a service that has never started, its last
+/// event has the cause that people look for in its log.
+async fn why_no_log(connection: &Connection, name: &str, logs: &[String]) -> String {
+    let services = connection.service_states().await.unwrap_or_default();
+    let (service, name) = (
+        services.iter().find(|service| service.id == name),
+        visible(name),
+    );
+    match service {
+        Some(service) => format!(
+            "the service {name} has no log, because it has not started: {}",
+            visible(&service.event)
+        ),
+        None => format!(
+            "the machine has no log {name}; a service has one once it has started. It has these: {}",
+            logs.join(", ")
+        ),
+    }
 }
 
 /// A reader of one log of a machine. Dropping the reader ends its call to Talos.
@@ -47,12 +67,9 @@ impl LogReader {
         // `dmesg` is talosctl's name for the kernel's log.
         if name != KERNEL && name != "dmesg" {
             let names = log_names(connection).await?;
-            ensure!(
-                names.iter().any(|known| known == name),
-                "the machine has no log {}; a service has one once it has started. It has these: {}",
-                visible(name),
-                names.join(", ")
-            );
+            if !names.iter().any(|known| known == name) {
+                bail!(why_no_log(connection, name, &names).await);
+            }
             return Ok(Self::from_stream(Some(
                 connection.service_log(name, tail, follow),
             )));

@@ -15,7 +15,7 @@ use tokio::process::Command;
 const NAME: &str = "advised";
 
 /// Runs a line of `ichor` or `kubectl`, and types the name of the cluster if it asks.
-async fn run(line: &str) -> Result<CommandOutput> {
+pub(super) async fn run(line: &str) -> Result<CommandOutput> {
     let kubectl = ground().await?.plane.kubectl();
     let words: Vec<_> = line.split(' ').collect();
     if words[0] == "kubectl" {

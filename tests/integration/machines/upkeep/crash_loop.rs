@@ -1,5 +1,6 @@
-//! Tests a change after whose reboot a service keeps exiting.
+//! Tests a change after whose reboot a service keeps exiting, or does not start.
 
+use super::advice::run;
 use super::has;
 use crate::machines::{NewCluster, ground};
 use anyhow::{Result, ensure};
@@ -50,7 +51,7 @@ async fn a_crashing_etcd_fails_its_change_and_one_reboot_heals_it_after_the_reve
     let spec = json!({"kind": "reboot", "rollingReboot": {"onlyRequired": true}});
     let rolling = cluster.request(spec).await?;
     let broken = cluster.broken_machine().await?;
-    rolling.says("its service etcd keeps exiting").await?;
+    rolling.says("its service etcd has failed to start").await?;
 
     cluster.delete_patch().await?;
     let advice = format!(
@@ -63,6 +64,28 @@ async fn a_crashing_etcd_fails_its_change_and_one_reboot_heals_it_after_the_reve
     let spec = json!({"kind": "reboot", "node": {"name": broken.hostname()}});
     cluster.request(spec).await?.completes().await?;
     cluster.has_healed().await
+}
+
+#[tokio::test]
+async fn an_argument_of_etcd_that_talos_forbids_fails_its_reboot_and_the_advice_shows_why()
+-> Result<()> {
+    let hosts = ["denied-cp-1", "denied-cp-2", "denied-cp-3"];
+    let cluster = NewCluster::with_kubernetes("denied", &hosts).await?;
+    cluster.settled().await?;
+    let denied = "cluster: {etcd: {extraArgs: {listen-client-urls: 'https://0.0.0.0:2379', no-such-flag: a}}}";
+    cluster.patch(denied).await?;
+    cluster.all_report(REBOOT_REQUIRED).await?;
+    let spec = json!({"kind": "reboot", "rollingReboot": {"onlyRequired": true}});
+    let rolling = cluster.request(spec).await?;
+    let broken = cluster.broken_machine().await?;
+    let advice = format!("ichor machine logs {} etcd", broken.hostname());
+    rolling.says(&advice).await?;
+    let log = run(&advice).await?;
+    ensure!(
+        log.err.contains("\"listen-client-urls\" is not allowed"),
+        "{log:?}"
+    );
+    Ok(())
 }
 
 #[tokio::test]

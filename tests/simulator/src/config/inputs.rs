@@ -70,6 +70,8 @@ pub struct Inputs {
     pub etcd_subnets: [Subnets; 2],
     /// Whether etcd gets a flag that it does not know. Only `no-such-flag` is such a flag here.
     pub has_unknown_etcd_flag: bool,
+    /// Whether etcd has a flag that Talos sets itself. Only `listen-client-urls` is such a flag here.
+    pub has_denied_etcd_flag: bool,
     /// The settings of the time sync.
     pub time: TimeSync,
 }
@@ -119,6 +121,7 @@ impl Inputs {
             etcd_subnets: ["advertisedSubnets", "listenSubnets"]
                 .map(|field| Subnets::read(&cluster["etcd"][field])),
             has_unknown_etcd_flag: !cluster["etcd"]["extraArgs"]["no-such-flag"].is_null(),
+            has_denied_etcd_flag: !cluster["etcd"]["extraArgs"]["listen-client-urls"].is_null(),
             time: TimeSync::read(main, document("TimeSyncConfig")),
             gateways: distant_gateways(main, documents),
         }

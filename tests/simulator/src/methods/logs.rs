@@ -39,7 +39,9 @@ pub fn handle(node: &Node, request: &Request) -> Result<Reply, Status> {
 }
 
 fn names(node: &Node) -> Vec<String> {
-    let services = services(node).into_iter().map(|it| it.id);
+    let services = services(node)
+        .into_iter()
+        .filter_map(|it| it.has_log().then_some(it.id));
     let all = services.chain([CONTROLLER_LOG]);
     all.map(str::to_owned).collect()
 }

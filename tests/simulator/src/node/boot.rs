@@ -83,6 +83,7 @@ impl Node {
             state.kubelet_hangs_since = None;
             state.logs = super::logs::Logs::default();
             state.etcd_exits = false;
+            state.has_refused_etcd_flag = false;
             // The files of a failed recovery keep etcd from starting.
             state.etcd_failure = state.etcd_failure.filter(|_| state.etcd_files);
         });
@@ -204,12 +205,17 @@ impl Node {
 
     /// Starts etcd when possible: with its data, by joining a healthy cluster, or after Bootstrap.
     fn start_etcd_when_possible(self: &Arc<Self>) {
-        if self.read(|state| {
-            state
-                .config
-                .iter()
-                .any(|config| config.inputs.has_unknown_etcd_flag)
-        }) {
+        let (is_denied, is_unknown) = self.read(|state| {
+            let inputs = state.config.as_ref().map(|config| &config.inputs);
+            inputs.map_or_default(|inputs| {
+                (inputs.has_denied_etcd_flag, inputs.has_unknown_etcd_flag)
+            })
+        });
+        if is_denied {
+            self.change(|state| state.has_refused_etcd_flag = true);
+            return;
+        }
+        if is_unknown {
             self.change(|state| state.etcd_exits = true);
             return;
         }

@@ -177,6 +177,8 @@ pub struct State {
     pub etcd_failure: Option<&'static str>,
     /// Whether etcd has got an unknown flag on this boot. Talos restarts it with the same flags.
     pub etcd_exits: bool,
+    /// Whether Talos has refused a flag of etcd on this boot. It does not try again, as observed on a real node.
+    pub has_refused_etcd_flag: bool,
     /// The time of the last restart of the kubelet on this boot.
     pub kubelet_restart: Option<Timestamp>,
     /// The times at which the process of the kubelet has exited by itself on this boot.
@@ -305,6 +307,7 @@ impl State {
             upload: None,
             etcd_failure: None,
             etcd_exits: false,
+            has_refused_etcd_flag: false,
             kubelet_restart: None,
             kubelet_exits: Vec::new(),
             kubelet_configured: Timestamp::default(),

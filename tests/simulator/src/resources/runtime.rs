@@ -308,6 +308,11 @@ impl Service {
         self.message.contains("going to restart")
     }
 
+    /// Returns whether it has a log. Talos registers one when it starts the process.
+    pub fn has_log(&self) -> bool {
+        !self.message.starts_with("Failed to run pre stage")
+    }
+
     fn crashing(id: &'static str, message: &'static str) -> Self {
         Self {
             state: "Waiting",
@@ -367,6 +372,10 @@ pub fn services(node: &Node) -> Vec<Service> {
             (true, false) => Service::running("etcd"),
             (true, true) => Service::unhealthy("etcd"),
             (false, _) if node.read(State::lacks_etcd_address) => Service::waiting("etcd"),
+            (false, _) if node.read(|state| state.has_refused_etcd_flag) => Service::failed(
+                "etcd",
+                "Failed to run pre stage: extra arg \"listen-client-urls\" is not allowed",
+            ),
             (false, _) if etcd_crashes(node) => Service::crashing(
                 "etcd",
                 "Error running Containerd(etcd), going to restart until it succeeds",

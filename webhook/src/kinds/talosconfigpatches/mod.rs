@@ -21,12 +21,12 @@ use crate::rules::blank;
 use crate::rules::common::{self, cluster_missing, immutable_cluster};
 use crate::rules::rendered::{self, LOOKUP_SUBJECT, Sources};
 use crate::rules::target::labels;
-use ichor_core::config::fleet::{Verdict, may_delete};
+use ichor_core::config::fleet::{BlockVerdicts, Verdict, may_delete};
 use ichor_core::git::source::Replacement;
 use ichor_core::machines::patches::hostnames;
 use ichor_crds::{LocalReference, MachineTarget, TalosConfigPatch, TalosConfigPatchSpec};
 use ichor_machineconfig::CONTRACTS;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 use tokio::try_join;
 
 type Facts = crate::request::Facts<TalosConfigPatch>;
@@ -38,6 +38,7 @@ pub(crate) struct Findings {
     cluster: Option<ClusterLookup>,
     source: secret::Source,
     sources: Sources,
+    block_verdicts: Option<Arc<BlockVerdicts>>,
     /// Whether the caller may read the secrets bundle. Only asked if the patch mentions access to the Talos API.
     may_read_bundle: bool,
     /// Set by the rule, for the warnings.
@@ -113,6 +114,7 @@ impl AdmissionKind for TalosConfigPatch {
             cluster,
             source,
             may_read_bundle,
+            block_verdicts: lookups.block_verdicts(),
             sources: Sources {
                 machines,
                 patches,

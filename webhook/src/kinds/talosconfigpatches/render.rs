@@ -7,16 +7,17 @@ use super::roles::Roles;
 use super::{Snapshot, text_field, trial};
 use crate::lookups::ClusterLookup;
 use crate::review::field::FieldError;
-use crate::rules::rendered::{self, Cluster};
+use crate::rules::rendered::{self, Cluster, Sources};
 use crate::rules::target::{Overlap, Target};
 use ichor_core::common::warning::Warning;
 use ichor_core::config::fleet::{Fleet, Verdict};
 use ichor_core::config::patch_text::{empty_item_warning, other_contract};
 use ichor_core::machines::patches::hostnames;
 use ichor_crds::{
-    MachineRole, MachineTarget, TalosConfigPatch, TalosConfigPatchSpec, TalosMachine,
+    ALLOW_UNKNOWN, MachineRole, MachineTarget, TalosConfigPatch, TalosConfigPatchSpec, TalosMachine,
 };
 use ichor_machineconfig::Typos;
+use kube::ResourceExt;
 use serde_json::json;
 
 /// Validates the text of a patch. The patch must have no new typo, pass the checks in `trial`, and
@@ -110,6 +111,9 @@ fn judge(snapshot: &Snapshot, spec: &TalosConfigPatchSpec, contract: &str) -> Op
     if spec.contract.is_some() && (changes_contract || differs_from_cluster) {
         cluster.assume_contract(contract);
     }
+    if let Some(verdict) = judge_in_block(snapshot, spec, &cluster, contract) {
+        return Some(verdict);
+    }
     let object = |spec: &TalosConfigPatchSpec| TalosConfigPatch::new(name, spec.clone());
     let stored = findings.source.old(facts).map(object);
     let mut patch = object(spec);
@@ -118,16 +122,65 @@ fn judge(snapshot: &Snapshot, spec: &TalosConfigPatchSpec, contract: &str) -> Op
     let fleet = findings.sources.fleet(&cluster.object);
     let old = fleet.clone().with_patch(name, stored.as_ref());
     let new = fleet.with_patch(name, Some(&patch));
+    judge_target(&cluster, [&old, &new], spec, &findings.sources)
+}
+
+/// Returns the verdict on a block of patches that adds no problem, if this patch is in one. That
+/// requires a fixed set of objects, which already has the patch that the request creates.
+fn judge_in_block(
+    snapshot: &Snapshot,
+    spec: &TalosConfigPatchSpec,
+    cluster: &Cluster<'_>,
+    contract: &str,
+) -> Option<Verdict> {
+    let facts = &snapshot.facts;
+    let sources = &snapshot.findings.sources;
+    let verdicts = snapshot.findings.block_verdicts.as_ref()?;
+    facts.created()?;
+    let stored = sources.patches.iter().map(|stored| stored.object());
+    stored.clone().find(|patch| {
+        patch.metadata.name.as_ref() == Some(&facts.name)
+            && patch.spec == *spec
+            && patch.annotations().get(ALLOW_UNKNOWN) == facts.annotations.get(ALLOW_UNKNOWN)
+    })?;
+    let overriding = verdicts.overriding(stored.clone());
+    let is_alike = |other: &TalosConfigPatchSpec| {
+        other.cluster_ref == spec.cluster_ref
+            && other.target == spec.target
+            && other.contract == spec.contract
+    };
+    let mut alike: Vec<_> = stored
+        .filter(|patch| is_alike(&patch.spec))
+        .map(ResourceExt::name_any)
+        .filter(|name| !overriding.contains(name))
+        .collect();
+    alike.sort_unstable();
+    verdicts.clearing(&facts.name, &alike, contract, |block| {
+        // No API server waits for this verdict, and it serves for many reviews.
+        let new = sources.fleet(&cluster.object).with_work_budget(usize::MAX);
+        let old = new.clone().without_patches(block);
+        judge_target(cluster, [&old, &new], spec, sources)
+    })
+}
+
+/// Compares two fleets on the machines that a patch targets, or on samples if it targets none yet.
+fn judge_target(
+    cluster: &Cluster<'_>,
+    fleets: [&Fleet<'_>; 2],
+    spec: &TalosConfigPatchSpec,
+    sources: &Sources,
+) -> Option<Verdict> {
+    let [_, new] = fleets;
     let target = spec.target.as_ref();
-    let machines = rendered::targeted_machines(&new, &spec.cluster_ref, target);
+    let machines = rendered::targeted_machines(new, &spec.cluster_ref, target);
     if !machines.is_empty() {
-        return Some(cluster.judge([&old, &new], machines));
+        return Some(cluster.judge(fleets, machines));
     }
-    let roles = Roles::of(spec, &findings.sources);
+    let roles = Roles::of(spec, sources);
     let verdicts = [MachineRole::ControlPlane, MachineRole::Worker]
         .into_iter()
         .filter(|role| roles.may_be(*role))
-        .filter_map(|role| judge_for_future_machine(&cluster, [&old, &new], target, role));
+        .filter_map(|role| judge_for_future_machine(cluster, fleets, target, role));
     // If the role is not known, the patch only has to fit one of the roles.
     if roles == Roles::Unknown {
         return verdicts.min_by_key(|verdict| verdict.refusals.len());
@@ -164,10 +217,11 @@ fn judge_for_future_machine(
     };
     let own = Target::of(target).of_role(role);
     let mut verdict = judge(&|other| Target::of(other).includes(&own));
-    if verdict.refusals.is_empty() && verdict.warnings.is_empty() && verdict.skipped.is_empty() {
+    if verdict.adds_no_problem() {
         return Some(verdict);
     }
     let possible = judge(&|other| own.overlap(other) != Overlap::No);
+    verdict.is_uncompared |= possible.is_uncompared;
     if !possible.is_partial {
         verdict
             .refusals

@@ -46,7 +46,7 @@ impl Missing<'_> {
         match self.cause {
             Cause::FailedTry => format!("{}. {REVERT}", failed_try(facts)),
             Cause::Undone => format!(
-                "the machine was never seen healthy with its last change, and Talos or a user has undone it. It differs from its objects in {}. \
+                "the machine was never seen healthy with its last change, and Talos or a user has undone it, or a power cut came before Talos had saved it. It differs from its objects in {}. \
                  {REVERT}",
                 update.changed_paths()
             ),

@@ -420,9 +420,14 @@ fn a_boot_fails_as_soon_as_a_required_service_has_kept_exiting() {
     let (booting, settle) = (Stage::Booting, LIMITS.settle);
     for (exits, stage, was_healthy, want) in [
         (service("etcd", settle), booting, true, "logs cp-1 etcd"),
-        (service("etcd", settle), booting, false, "etcd keeps"),
-        (service("kubelet", settle), booting, true, "kubelet keeps"),
-        (service("cri", settle), booting, true, "cri keeps"),
+        (service("etcd", settle), booting, false, "etcd has failed"),
+        (
+            service("kubelet", settle),
+            booting,
+            true,
+            "kubelet has failed",
+        ),
+        (service("cri", settle), booting, true, "cri has failed"),
         (service("containerd", settle), booting, true, "containerd"),
         (api_server.clone(), Stage::Running, true, "API server does"),
         (api_server, Stage::Running, false, ""),
