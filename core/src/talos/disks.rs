@@ -201,7 +201,8 @@ fn earlier_cluster(_: &Disk, disks: &[Disk]) -> Option<String> {
     let has_ephemeral = |disk: &&Disk| disk.contents.iter().any(|it| it == "EPHEMERAL");
     let old = disks.iter().find(has_ephemeral)?;
     Some(format!(
-        "cannot be used while the partition EPHEMERAL on {} has data of an earlier cluster, because Talos would use it. To wipe STATE and \
+        "cannot be used while the partition EPHEMERAL on {} has data of an earlier cluster, because Talos would use it. If the machine has \
+         only lost its configuration, that may be your only copy of etcd: see docs/guides/troubleshooting.md. Otherwise, to wipe STATE and \
          EPHEMERAL, restart the machine and choose the reset to maintenance mode in its boot menu, or erase the partition with Talos v1.11 or later: talosctl wipe disk \
          PARTITION --insecure -n ADDRESS",
         old.hardware.path

@@ -120,7 +120,7 @@ async fn compare_all(args: &DiffArgs, cluster: &str) -> anyhow::Result<ExitCode>
         let comparison = async {
             let inputs =
                 Inputs::of(client.clone(), with_secrets.as_read_for(&machine), common).await?;
-            compare_inputs(inputs, &stored, common).await
+            Box::pin(compare_inputs(inputs, &stored, common)).await
         };
         match Box::pin(comparison).await {
             Ok(false) => print("in sync\n")?,
@@ -138,7 +138,7 @@ async fn compare_all(args: &DiffArgs, cluster: &str) -> anyhow::Result<ExitCode>
 async fn compare(machine: &str, cluster: Option<&str>, args: &CommonArgs) -> anyhow::Result<bool> {
     let inputs = read(machine, cluster, args).await?;
     let stored = config::read_cluster(&inputs.client, inputs.objects.cluster.clone()).await?;
-    compare_inputs(inputs, &stored, args).await
+    Box::pin(compare_inputs(inputs, &stored, args)).await
 }
 
 /// Does the work of [`compare`]. `stored` has the objects of the machine's cluster.
