@@ -94,7 +94,9 @@ fn talos_does_not_start_with_the_data_of_an_earlier_cluster() {
             Some(old) => {
                 let why = found.expect_err(old);
                 assert!(
-                    why.contains(old) && why.contains("To wipe STATE and EPHEMERAL"),
+                    why.contains(old)
+                        && why.contains("only copy of etcd")
+                        && why.contains("to wipe STATE and EPHEMERAL"),
                     "{why}"
                 );
             }
