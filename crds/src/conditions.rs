@@ -502,6 +502,8 @@ pub mod machine {
     pub const IDENTITY_MISMATCH: &str = "IdentityMismatch";
     /// The maintenance certificate differs from the approved one.
     pub const MAINTENANCE_CERTIFICATE_CHANGED: &str = "MaintenanceCertificateChanged";
+    /// A member of the cluster is in maintenance mode, and still has its data.
+    pub const CONFIGURATION_LOST: &str = "ConfigurationLost";
     /// A configuration was recorded, but the machine is still in maintenance mode [at-most-once].
     pub const RECORDED_NOT_OBSERVED: &str = "RecordedNotObserved";
     /// The control plane has no etcd, because a restore was deleted after its wipe.

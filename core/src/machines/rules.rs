@@ -18,7 +18,7 @@ use crate::machines::hold::{Hold, approve};
 use crate::machines::joining::hardware;
 use crate::machines::joining::installation;
 use crate::machines::joining::order::{etcd_reason, is_joining, is_next, precedes};
-use crate::machines::joining::{bootstrap, rivals};
+use crate::machines::joining::{bootstrap, lost, rivals};
 use crate::machines::{FirstRender, Settings, keys_differ, power};
 use crate::talos::calls::Cause;
 use crate::talos::disks;
@@ -32,13 +32,14 @@ use kube::ResourceExt;
 /// Returns the machine's hold; `None` if the rule does not apply.
 type Rule = fn(&Facts, &Settings) -> Option<Hold>;
 
-const RULES: [Rule; 29] = [
+const RULES: [Rule; 30] = [
     approval,
     unique,
     cluster,
     power::hold,
     identity,
     existing_cluster,
+    lost::lost_configuration_hold,
     contract,
     kubernetes,
     control_planes,

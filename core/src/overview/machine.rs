@@ -13,7 +13,9 @@ use crate::last_change::{
     ChangeState, Failure, failed_patches, has_failed_check, reboot_record, staged_record,
     unproven_content, unsafe_to_reboot,
 };
-use crate::machines::{LONG_WAITS, changes_kubelet, is_left_off, staged_warning};
+use crate::machines::{
+    LONG_WAITS, LOST_CAUSE, changes_kubelet, has_lost_configuration, is_left_off, staged_warning,
+};
 use crate::operations::preflight::is_about_to_need_reboot;
 use crate::talos::calls::installation_on;
 use crate::talos::membership::{
@@ -29,6 +31,7 @@ use ichor_crds::{Acceptance, Approval, MachineHealth, StagePurpose, TalosMachine
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt as _;
+use std::net::IpAddr;
 
 /// The reason of a machine that waits for an approval.
 pub(super) const AWAITS_APPROVAL: &str = "AwaitsApproval";
@@ -96,6 +99,7 @@ pub struct MachineDigest {
     pub(super) cluster: String,
     /// The host name, or else the address or the name of the object.
     pub(super) label: String,
+    pub(super) address: Option<IpAddr>,
     pub(super) node: Option<String>,
     pub(super) is_approved: bool,
     /// Whether the specs name another image than the machine runs.
@@ -191,6 +195,7 @@ impl MachineDigest {
         Self {
             cluster: cluster.map_or_default(|reference| reference.name.clone()),
             label: label.map_or_else(|| machine.name_any(), str::to_owned),
+            address: machine.dial_endpoint().and_then(|text| text.parse().ok()),
             node: machine.node_name().map(str::to_owned),
             is_approved: machine.is_approved(),
             has_other_image: is_true(machine, VERSIONS_DIFFER),
@@ -371,13 +376,14 @@ impl MachineDigest {
 }
 
 /// Whether the machine is new, or is in maintenance mode with a certificate that nobody has
-/// approved.
+/// approved. An approval does not help a machine that has only lost its configuration.
 pub fn awaits_approval(machine: &TalosMachine) -> bool {
     let status = machine.status.as_ref();
     let seen = status.and_then(|status| status.maintenance_fingerprint.as_ref());
     // The fingerprint matters only in maintenance mode. An adopted machine may still have one in
     // its status from before it was configured.
     let is_new = is_in_maintenance(machine)
+        && !has_lost_configuration(machine)
         && seen.is_some()
         && seen != machine.spec.maintenance_fingerprint.as_ref();
     machine.spec.approval == Approval::Pending || (machine.is_approved() && is_new)
@@ -547,6 +553,7 @@ fn cause_without_remedy(machine: &TalosMachine, why: &str) -> Option<String> {
         reason::CLUSTER_TRANSITIONING if awaits_policy_reboot(machine) => {
             Some(machine.condition(NEEDS_REBOOT)?.message.clone())
         }
+        reason::CONFIGURATION_LOST => Some(LOST_CAUSE.to_owned()),
         reason::AWAITING_ACCEPTANCE => {
             let changes = machine.status.as_ref()?.awaiting_acceptance.iter();
             let settings: Vec<_> = changes.map(|change| change.setting.clone()).collect();

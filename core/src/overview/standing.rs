@@ -128,7 +128,9 @@ impl Inventory {
         let health = match self.is_healthy(name, now) {
             _ if state.reason == UNREACHABLE => "unreachable",
             _ if state.level == Level::PoweredOff => "powered off",
-            _ if state.reason == AWAITS_APPROVAL => "unconfigured",
+            _ if [AWAITS_APPROVAL, reason::CONFIGURATION_LOST].contains(&state.reason.as_str()) => {
+                "unconfigured"
+            }
             Some(_) if let Some(step) = outage_step => step,
             Some(true) if degradation.is_some() => DEGRADED,
             Some(true) => "healthy",
@@ -360,7 +362,11 @@ fn progress(state: &Assessment) -> String {
         _ if state.level == Level::PoweredOff => "waits for power",
         _ if state.word == SCHEDULED => "reboot scheduled",
         AWAITS_APPROVAL => "needs approval",
-        UNREACHABLE | LOCKED_OUT | reason::UNHEALTHY | reason::NOT_RUNNING => "needs repair",
+        UNREACHABLE
+        | LOCKED_OUT
+        | reason::CONFIGURATION_LOST
+        | reason::UNHEALTHY
+        | reason::NOT_RUNNING => "needs repair",
         reason::REBOOT_REQUIRED => "needs a reboot",
         reason::CLUSTER_TRANSITIONING | reason::NETWORK_TRY_FAILED
             if state.level == Level::Waiting =>

@@ -77,6 +77,15 @@ impl Step {
         }
     }
 
+    /// Creates a step with a command of `talosctl`.
+    pub(super) fn talosctl(text: impl Into<String>, arguments: &str) -> Self {
+        let command = Some(Command::Line(format!("talosctl {arguments}")));
+        Self {
+            command,
+            ..Self::say(text)
+        }
+    }
+
     /// Sets the dialog that the web UI opens for this step.
     pub(super) fn opens(mut self, dialog: Dialog) -> Self {
         self.dialog = Some(dialog);

@@ -6,7 +6,7 @@ mod selector;
 pub use selector::may_match;
 
 use crate::common::text::listed;
-use ichor_crds::{HardwareDisk, Install};
+use ichor_crds::{Hardware, HardwareDisk, Install};
 use ichor_machineconfig::size_comparison;
 use std::collections::BTreeMap;
 
@@ -88,6 +88,17 @@ pub fn select<'a>(install: &Install, disks: &'a [Disk]) -> Result<&'a Disk, Stri
 pub(crate) fn selects_system_disk(install: &Install, disks: &[Disk]) -> bool {
     let mut matching = disks.iter().filter(|disk| matches(install, disk));
     matching.next().is_some_and(|disk| disk.has_talos) && matching.next().is_none()
+}
+
+/// Whether Talos is installed on a machine in maintenance mode, and the partition EPHEMERAL has data.
+pub(crate) fn has_installation_with_data(hardware: &Hardware) -> bool {
+    let disks = &hardware.disks;
+    disks.iter().any(|disk| disk.system == Some(true))
+        && disks.iter().any(|disk| has_ephemeral(&disk.contents))
+}
+
+fn has_ephemeral(contents: &[String]) -> bool {
+    contents.iter().any(|label| label == "EPHEMERAL")
 }
 
 /// Returns why Talos cannot be installed on the disk, such as `is read-only`.
@@ -198,8 +209,7 @@ fn data(disk: &Disk, _: &[Disk]) -> Option<String> {
 /// A machine that has lost only STATE is in maintenance mode, too. Talos finds EPHEMERAL by its label on any disk, so a control plane would
 /// start etcd with the data of its earlier cluster.
 fn earlier_cluster(_: &Disk, disks: &[Disk]) -> Option<String> {
-    let has_ephemeral = |disk: &&Disk| disk.contents.iter().any(|it| it == "EPHEMERAL");
-    let old = disks.iter().find(has_ephemeral)?;
+    let old = disks.iter().find(|disk| has_ephemeral(&disk.contents))?;
     Some(format!(
         "cannot be used while the partition EPHEMERAL on {} has data of an earlier cluster, because Talos would use it. If the machine has \
          only lost its configuration, that may be your only copy of etcd: see docs/guides/troubleshooting.md. Otherwise, to wipe STATE and \

@@ -390,7 +390,7 @@ func TestEveryReasonOfAMemberHasOneAlert(t *testing.T) {
 	without = append(without, "OutsideMaintenanceWindow", "TalosWarning")
 	// The machine is not known to be healthy, so IchorMachineNotReady fires.
 	without = append(without, "AwaitingBootstrap", "AwaitingControlPlane", "BootstrapLost", "Bootstrapping", "ClusterNotFound",
-		"CurrentConfigUnavailable", "ExistingCluster", "IdentityMismatch", "InstallDiskRefused", "Installing", "Joining",
+		"ConfigurationLost", "CurrentConfigUnavailable", "ExistingCluster", "IdentityMismatch", "InstallDiskRefused", "Installing", "Joining",
 		"MaintenanceCertificateChanged", "NotRunning", "RecordedNotObserved", "RestoreDeleted", "SecretsBundleUnavailable",
 		"TalosClientNotConfigured", "TalosConnectFailed", "Unhealthy")
 	for _, found := range reasons {

@@ -45,6 +45,10 @@ pub(super) fn describe_failure(
         failed = failed.parts_still_in(declared);
     }
     let outcome = match (failure, cause) {
+        // A machine that boots without its stage looks like one that a person has repaired.
+        (Failure::Undone, None) if last.was_staged() => {
+            "it was undone, or a power cut came before Talos had saved it".to_owned()
+        }
         (Failure::Undone, None) => "it was undone".to_owned(),
         (Failure::Undone, Some(cause)) => format!("it was undone. {cause}"),
         (Failure::Unhealthy, None) => "the machine has not stayed healthy".to_owned(),

@@ -4,6 +4,7 @@
 pub(super) mod bootstrap;
 pub(super) mod hardware;
 pub(super) mod installation;
+pub(super) mod lost;
 pub(super) mod order;
 pub(super) mod record;
 pub(super) mod rivals;

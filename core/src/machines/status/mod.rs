@@ -27,6 +27,7 @@ use crate::machines::health::subnets::set_subnets_condition;
 use crate::machines::hold::{Hold, set_condition, set_ready};
 use crate::machines::inside::set_lockout_condition;
 use crate::machines::joining::installation::set_installer_error;
+use crate::machines::joining::lost::is_configuration_lost;
 use crate::machines::power;
 use crate::machines::rules::pending;
 use crate::talos::address::record_address;
@@ -70,7 +71,7 @@ pub(super) fn report(facts: &Facts, hold: Option<&Hold>, runs: bool) -> TalosMac
     // Ignore readings that came from a different machine.
     if facts.identity().is_some_and(|seen| is_same(machine, seen)) {
         let had_joined = status.node_name.is_some();
-        add_reading(&mut status, &facts.reading, runs);
+        add_reading(&mut status, facts, runs);
         if !had_joined && status.node_name.is_some() {
             status.joined_at = Some(Time(facts.now));
         }
@@ -238,8 +239,8 @@ fn describe_image_difference(machine: &TalosMachine, cluster: &TalosCluster) -> 
 }
 
 /// Copies a reading into the status. In maintenance mode, this clears what the machine ran before.
-fn add_reading(status: &mut TalosMachineStatus, reading: &Reading, runs: bool) {
-    match reading {
+fn add_reading(status: &mut TalosMachineStatus, facts: &Facts, runs: bool) {
+    match &facts.reading {
         Reading::Maintenance(seen) => {
             status.stage = Some(MAINTENANCE.to_owned());
             status.talos_version = field(&seen.talos_version, 64);
@@ -247,7 +248,10 @@ fn add_reading(status: &mut TalosMachineStatus, reading: &Reading, runs: bool) {
             // A person confirms a disk together with the fingerprint, so both are from the same
             // reading.
             status.hardware = Some(seen.hardware.clone());
-            status.kubernetes_version = None;
+            // The repair is rendered with this version. The TalosCluster may name an older one than etcd's data needs.
+            if !is_configuration_lost(facts) {
+                status.kubernetes_version = None;
+            }
             status.keys_hash = None;
             status.settings = None;
             status.cluster_settings.clear();

@@ -156,3 +156,49 @@ fn a_new_machine_that_is_back_in_maintenance_mode_names_its_installation() {
         );
     }
 }
+
+#[test]
+fn only_a_member_with_talos_and_its_data_has_lost_its_configuration() {
+    let (lost, approve) = (
+        reason::CONFIGURATION_LOST,
+        reason::MAINTENANCE_CERTIFICATE_CHANGED,
+    );
+    for (what, node, has_talos, partition, want) in [
+        (
+            "only STATE is gone",
+            Some("node-1"),
+            true,
+            "EPHEMERAL",
+            lost,
+        ),
+        ("a reset", Some("node-1"), true, "META", approve),
+        (
+            "another system disk",
+            Some("node-1"),
+            false,
+            "EPHEMERAL",
+            approve,
+        ),
+        ("never joined", None, true, "EPHEMERAL", approve),
+    ] {
+        let mut facts = Facts {
+            cluster: Ok(cluster()),
+            ..control_plane(node, in_maintenance(1))
+        };
+        let stored = facts.machine.status.get_or_insert_default();
+        stored.kubernetes_version = Some("v1.36.1".to_owned());
+        let seen = waiting(&mut facts);
+        seen.fingerprint = "another".to_owned();
+        seen.hardware.disks = vec![ichor_crds::HardwareDisk {
+            system: Some(has_talos),
+            contents: vec![partition.to_owned()],
+            ..disk("/dev/sda").hardware
+        }];
+        let status = reported(&facts).status;
+        assert_eq!(ready(&status).1, want, "{what}");
+        assert_eq!(status.kubernetes_version.is_some(), want == lost, "{what}");
+        facts.machine.status = Some(status);
+        let awaits_approval = crate::overview::awaits_approval(&facts.machine);
+        assert_eq!(awaits_approval, want == approve, "{what}");
+    }
+}

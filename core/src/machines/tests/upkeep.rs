@@ -234,16 +234,24 @@ const WAITS: [(&str, Change, &str, bool, Next); 12] = [
 
 #[test]
 fn a_pending_change_does_not_delay_the_next_reading_of_a_sick_machine() {
-    for (sick_for, want) in [
-        (Duration::ZERO, SETTINGS.watch),
-        (SETTINGS.settle, SETTINGS.recheck),
+    for (sick_for, is_one_of_two, want) in [
+        (Duration::ZERO, false, SETTINGS.watch),
+        (Duration::ZERO, true, SETTINGS.watch),
+        (SETTINGS.settle, false, SETTINGS.recheck),
     ] {
         let mut facts = member(joined("controlplane"), "", ENV);
+        if is_one_of_two {
+            spec(&mut facts).reboot_policy = Some(ichor_crds::RebootPolicy::Rolling);
+            let mut other = machine(2, "controlplane");
+            other.status = Some(reported(&member(joined("controlplane"), "", "")).status);
+            facts.others.control_planes = vec![stored(other)];
+        }
         running(&mut facts).health.unmet = vec!["staticPods: not ready".to_owned()];
         facts.ages.unhealthy = sick_for;
         let report = reported(&facts);
         let (_, found, message) = ready(&report.status);
         assert!(message.contains("is not healthy"), "{message}");
+        assert_eq!(message.contains("no quorum"), is_one_of_two, "{message}");
         assert!(
             message.contains("Unless it repairs this fault"),
             "{message}"

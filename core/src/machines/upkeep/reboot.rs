@@ -160,20 +160,25 @@ fn reboot_required(
     purpose: Option<StagePurpose>,
     settings: &Settings,
 ) -> Hold {
+    let need = if facts.cluster.as_ref().is_ok_and(is_rolling) && !keeps_quorum(facts, settings) {
+        "requires a reboot, during which etcd has no quorum"
+    } else if purpose.is_some() {
+        "is staged, and requires a reboot"
+    } else {
+        "requires a reboot"
+    };
     let why = if was_requested(facts) {
-        "Ichor requested a reboot, but the machine kept running. Reboot it"
+        "Ichor requested a reboot, but the machine kept running. Reboot it".to_owned()
     } else if is_only_suspected(facts) {
         "another machine restarted right after it got this change, so the change waits for a reboot, which no policy starts. If it has crashed \
-         that machine, revert it. Otherwise, reboot"
-    } else if facts.cluster.as_ref().is_ok_and(is_rolling) && !keeps_quorum(facts, settings) {
-        "the new configuration requires a reboot, during which etcd has no quorum. Reboot the machine"
-    } else if purpose.is_some() {
-        "the new configuration is staged, and requires a reboot. Reboot the machine"
-    } else if unhealthy_hold(facts, settings).is_some() {
+         that machine, revert it. Otherwise, reboot".to_owned()
+    } else if purpose.is_none() && unhealthy_hold(facts, settings).is_some() {
         // The machine may only be starting, as after a power cut.
-        "the new configuration requires a reboot. Unless it repairs this fault, wait until the machine is healthy, and then reboot it"
+        format!(
+            "the new configuration {need}. Unless it repairs this fault, wait until the machine is healthy, and then reboot it"
+        )
     } else {
-        "the new configuration requires a reboot. Reboot the machine"
+        format!("the new configuration {need}. Reboot the machine")
     };
     let name = name_in_command(facts);
     let namespace = facts.machine.namespace().unwrap_or_default();

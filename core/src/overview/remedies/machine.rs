@@ -2,6 +2,7 @@
 
 use super::operation::cancel_by_name;
 use super::wording::{in_git, not_known_step, unreported};
+use crate::machines::{RENDER_FLAGS, apply_arguments};
 use crate::operations::Class;
 use crate::operations::steps::{ADVICE_IF_MACHINE_STAYS_DOWN, ADVICE_IF_TALOS_HANGS};
 use crate::overview::inventory::{MACHINE, OPERATION};
@@ -19,7 +20,7 @@ use k8s_openapi::jiff::Timestamp;
 const COMPARE_AND_APPROVE: &str =
     "Open the console of the machine to compare its fingerprint, and approve the machine";
 const ONLY_IF_GONE: &str = "Only if it is destroyed or stays off";
-const POWER_ON: &str = "If the machine is off, for example after a shutdown, power it on";
+const POWER_ON: &str = "If the machine is off, for example after a shutdown, power it on. If its console repeats \"config not found\", a power cut has only emptied its configuration (docs/guides/troubleshooting.md)";
 const FOLLOW_MACHINE: &str =
     "If the machine only has a new address or UUID, follow the advice in the message";
 const REPAIR_FIREWALL: &str = "If there is no other machine, repair the firewall with talosctl (docs/guides/own-cluster-down.md)";
@@ -119,6 +120,7 @@ impl Inventory {
                 "Ichor does nothing with this machine. To approve it after all",
             ),
             LOCKED_OUT => Step::say(REPAIR_FIREWALL),
+            reason::CONFIGURATION_LOST => return self.lost_configuration_row(name, machine),
             reason::PAUSED => self.unpause_step(name, machine),
             CONTROL_PLANE_OFF => {
                 let recovery = "Power on that control plane";
@@ -177,6 +179,27 @@ impl Inventory {
             _ => return Vec::new(),
         };
         vec![step]
+    }
+
+    /// Returns the steps that give a machine its configuration again. talosctl passes no guard of Ichor,
+    /// so a failed change must leave the objects first.
+    fn lost_configuration_row(&self, name: &str, machine: &MachineDigest) -> Vec<Step> {
+        let mut members = self.members(&machine.cluster);
+        let mut steps = if members.any(|(_, member)| member.has_failed_change) {
+            self.failed_change_row(machine)
+        } else {
+            Vec::new()
+        };
+        let words = self.machine_arguments(name);
+        steps.push(Step::ichor(
+            "Render its configuration, with all pending changes. The file has the cluster's keys, so delete it afterwards",
+            format!("config render {words} {RENDER_FLAGS}"),
+        ));
+        steps.push(Step::talosctl(
+            "Send it with the fingerprint from the last line \"server certificate issued\" on the machine's console",
+            &apply_arguments(machine.address),
+        ));
+        steps
     }
 
     /// Returns the steps for a machine that only another reboot repairs. The operation of its last reboot

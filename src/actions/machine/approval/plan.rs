@@ -2,6 +2,7 @@
 
 use crate::actions::text::rows::{visible, volume};
 use ichor_core::common::text::namespace_flag;
+use ichor_core::machines::{describe_lost_configuration, has_lost_configuration};
 use ichor_core::talos::disks::{self, Disk};
 use ichor_core::talos::installation::link_with_current_mac;
 use ichor_crds::{
@@ -81,6 +82,9 @@ impl ApprovalRequest {
     }
 
     fn build(&self, machine: &TalosMachine) -> Result<Approval, String> {
+        if has_lost_configuration(machine) {
+            return Err(describe_lost_configuration(machine));
+        }
         let status = machine.status.clone().unwrap_or_default();
         let flag = namespace_flag(machine.metadata.namespace.as_deref());
         let fingerprint = status.maintenance_fingerprint.ok_or_else(|| if machine.is_approved() {

@@ -28,6 +28,7 @@ mod tags;
 mod trial;
 mod unchanged;
 mod undone;
+mod unflushed;
 mod unusable;
 
 use super::{NewCluster, ground};

@@ -114,6 +114,10 @@ impl Node {
         self.start_controllers();
         let node = Arc::clone(self);
         self.spawn(async move {
+            // Talos keeps trying to load the empty file, and starts neither its API nor maintenance mode.
+            if node.read(|state| state.has_empty_config) {
+                return;
+            }
             let delay = node.read(|state| state.boot_delay);
             tokio::time::sleep(ms(node.shared.timings.boot) + delay).await;
             match boot {

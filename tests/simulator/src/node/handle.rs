@@ -217,6 +217,23 @@ impl NodeHandle {
         self.node.switch_off();
     }
 
+    /// Cuts the power after Talos has answered the last apply, and before it has written the configuration.
+    pub fn power_off_before_save(&self) {
+        self.node.switch_off();
+        self.node
+            .change(|state| state.persistent = state.replaced.take());
+    }
+
+    /// Cuts the power after Talos has written the configuration, and before the kernel has flushed it. This leaves an empty file, and the
+    /// machine does not respond again until [`Self::lose_state`].
+    pub fn power_off_before_flush(&self) {
+        self.node.switch_off();
+        self.node.change(|state| {
+            state.persistent = None;
+            state.has_empty_config = true;
+        });
+    }
+
     /// Switches the machine on. The boot continues in the background.
     pub fn power_on(&self) {
         self.node.switch_on();

@@ -117,6 +117,10 @@ pub struct State {
     pub config_set: (u64, Timestamp),
     /// Configuration on disk.
     pub persistent: Option<MachineConfig>,
+    /// The configuration on disk before the last save.
+    pub replaced: Option<MachineConfig>,
+    /// Whether STATE has an empty file instead of a configuration.
+    pub has_empty_config: bool,
     /// Whether the configuration on disk was saved during this boot. Only then does Talos show it.
     pub saved: bool,
     /// The timer of a try.
@@ -274,6 +278,8 @@ impl State {
             config: None,
             config_set: Default::default(),
             persistent: None,
+            replaced: None,
+            has_empty_config: false,
             saved: false,
             rollback: None,
             booted: None,
@@ -450,7 +456,7 @@ impl State {
 
     /// Writes the configuration on disk.
     pub(crate) fn save(&mut self, config: Option<MachineConfig>) {
-        self.persistent = config;
+        self.replaced = std::mem::replace(&mut self.persistent, config);
         self.saved = true;
     }
 
@@ -476,6 +482,7 @@ impl State {
     pub(super) fn wipe_state(&mut self) {
         self.config = None;
         self.persistent = None;
+        self.has_empty_config = false;
         self.identity = node_identity();
     }
 

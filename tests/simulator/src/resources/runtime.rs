@@ -378,7 +378,7 @@ pub fn services(node: &Node) -> Vec<Service> {
             ),
             (false, _) if etcd_crashes(node) => Service::crashing(
                 "etcd",
-                "Error running Containerd(etcd), going to restart until it succeeds",
+                "Error running Containerd(etcd), going to restart forever: task \"etcd\" failed: exit code 2",
             ),
             (false, _) => match node.read(|state| state.etcd_failure) {
                 Some(message) => Service::failed("etcd", message),
