@@ -10,53 +10,61 @@ use ichor_core::MachineExt as _;
 use ichor_core::config::configuration::Objects;
 use ichor_core::config::patch_text::is_unread;
 use ichor_core::config::target::applies;
-use ichor_core::machines::{install_image, kubernetes_version};
+use ichor_core::machines::{has_lost_configuration, install_image, kubernetes_version};
 use ichor_crds::text::escape_lines;
 use ichor_crds::{TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage};
 use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt};
 
 /// Reads the objects that determine the configuration of a machine.
-pub async fn read(client: &Client, mut machine: TalosMachine) -> Result<Objects, ConfigError> {
+pub async fn read(client: &Client, machine: TalosMachine) -> Result<Objects, ConfigError> {
     let namespace = &machine.namespace().unwrap_or_default();
     let cluster = machine.spec.cluster_ref.as_ref();
     let cluster = cluster.ok_or_else(|| ConfigError::NoCluster(machine.name_any()))?;
     let clusters: Api<TalosCluster> = Api::namespaced(client.clone(), namespace);
     let cluster = bounded("reading the cluster", clusters.get(&cluster.name)).await?;
     let (patches, storages) = read_additions(client, &machine).await?;
-    // A machine without a configuration gets the versions of the control planes.
-    let status = machine.status.as_ref();
-    if status.is_none_or(|status| status.kubernetes_version.is_none()) {
-        let machines = list_machines(client, namespace, &cluster.name_any()).await?;
-        add_first_versions(&mut machine, &cluster, &machines);
-    }
-    Ok(Objects {
+    let mut objects = Objects {
         machine,
         cluster,
         patches,
         storages,
-    })
+    };
+    if lacks_configuration(&objects.machine) {
+        let machines = list_machines(client, namespace, &objects.cluster.name_any()).await?;
+        complete_for_first_render(&mut objects, &machines);
+    }
+    Ok(objects)
 }
 
 impl ClusterObjects {
     /// Returns what [`read`] would return for one of these machines.
     pub fn as_read_for(&self, machine: &TalosMachine) -> Objects {
         let mut objects = self.objects(machine);
-        if machine.kubernetes_version().is_none() {
-            add_first_versions(&mut objects.machine, &self.cluster, &self.machines);
+        if lacks_configuration(machine) {
+            complete_for_first_render(&mut objects, &self.machines);
         }
         objects
     }
 }
 
-/// Gives a machine the versions that the control planes among `machines` run, as far as those are known.
-pub(super) fn add_first_versions(
-    machine: &mut TalosMachine,
-    cluster: &TalosCluster,
-    machines: &[TalosMachine],
-) {
-    if let Ok(version) = kubernetes_version(machine, cluster, machines.iter()) {
-        machine.status.get_or_insert_default().kubernetes_version = Some(version.to_owned());
+fn lacks_configuration(machine: &TalosMachine) -> bool {
+    machine.kubernetes_version().is_none() || has_lost_configuration(machine)
+}
+
+/// Gives a machine without a configuration the versions that the control planes among `machines` run, as far as those are known. A machine
+/// that still has its data keeps its version of Kubernetes, and gets no new partition for etcd, which would hide that data.
+pub(super) fn complete_for_first_render(objects: &mut Objects, machines: &[TalosMachine]) {
+    let Objects {
+        machine, cluster, ..
+    } = objects;
+    let version = kubernetes_version(machine, cluster, machines.iter()).map(str::to_owned);
+    let status = machine.status.get_or_insert_default();
+    status.kubernetes_version = status.kubernetes_version.take().or(version.ok());
+    if status.has_etcd_partition == Some(false)
+        && let Some(control_plane) = &mut cluster.spec.control_plane
+    {
+        control_plane.etcd_partition_size = None;
     }
     let image = install_image(machine, cluster, machines.iter())
         .ok()

@@ -3,7 +3,7 @@
 
 use super::error::ConfigError;
 use super::node::read_current;
-use super::objects::add_first_versions;
+use super::objects::complete_for_first_render;
 use super::preview::ClusterObjects;
 use futures::{StreamExt as _, stream};
 use ichor_core::MachineExt as _;
@@ -87,7 +87,7 @@ impl RunningConfigs {
         if self.config_of(machine).is_ok() || machine.kubernetes_version().is_some() {
             return objects;
         }
-        add_first_versions(&mut objects.machine, &cluster.cluster, &cluster.machines);
+        complete_for_first_render(&mut objects, &cluster.machines);
         let lowest = self
             .responding()
             .filter(|(other, _)| other.is_control_plane())

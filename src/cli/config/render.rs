@@ -13,9 +13,11 @@ use crate::runtime::file;
 use anyhow::{Context as _, Result, ensure};
 use ichor_core::common::text::listed;
 use ichor_core::config::configuration::Objects;
+use ichor_core::config::encryption::secrets_for_joining;
 use ichor_crds::TalosMachine;
 use ichor_crds::text::escape_lines;
 use ichor_machineconfig::{Config, Secrets};
+use std::borrow::Cow;
 use std::path::Path;
 use std::process::ExitCode;
 
@@ -48,7 +50,12 @@ async fn render_from_api_server(args: &RenderArgs) -> Result<()> {
         ));
     }
     let current = current.as_ref().map_err(String::clone);
-    render_and_output(args, &objects, current, secrets)?;
+    // Without the running configuration, only the status shows which Secrets the API server must be able to read.
+    let secrets = secrets.map(|secrets| match current {
+        Ok(_) => Cow::Borrowed(secrets),
+        Err(_) => secrets_for_joining(secrets, std::iter::once(&objects.machine)),
+    });
+    render_and_output(args, &objects, current, secrets.as_deref())?;
     Ok(())
 }
 

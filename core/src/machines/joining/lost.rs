@@ -9,7 +9,7 @@ use crate::machines::Settings;
 use crate::machines::facts::Facts;
 use crate::machines::hold::Hold;
 use crate::talos::disks::has_installation_with_data;
-use crate::talos::membership::{has_joined, is_in_maintenance};
+use crate::talos::membership::{has_joined, is_in_maintenance, ready};
 use ichor_crds::TalosMachine;
 use ichor_crds::conditions::machine::CONFIGURATION_LOST;
 use kube::ResourceExt as _;
@@ -17,7 +17,14 @@ use std::net::IpAddr;
 
 /// The cause of the reason `ConfigurationLost`.
 pub(crate) const LOST_CAUSE: &str =
-    "the machine has lost its configuration, but its disk still has its data, so do not wipe it";
+    "the machine has lost its configuration, but its disk still has its data";
+
+/// The condition of the repair. talosctl passes none of Ichor's guards.
+pub(crate) const REVERT_FIRST: &str =
+    "First revert any change that has failed, awaits an acceptance or needs a new installation";
+
+/// The way out for a person who does not want the data, or cannot unlock it.
+pub(crate) const TO_DISCARD: &str = "Only to discard the data, erase the partition EPHEMERAL, and approve the machine again (docs/guides/troubleshooting.md)";
 
 /// The flags with which `ichor config render` writes the file that [`apply_arguments`] names.
 pub(crate) const RENDER_FLAGS: &str = "--show-secrets --file config.yaml";
@@ -41,16 +48,22 @@ pub(crate) fn is_configuration_lost(facts: &Facts) -> bool {
 /// Returns the hold `ConfigurationLost`.
 pub(crate) fn lost_configuration_hold(facts: &Facts, settings: &Settings) -> Option<Hold> {
     is_configuration_lost(facts).then(|| {
-        let text = describe_lost_configuration(&facts.machine);
+        let text = describe_repair(&facts.machine);
         Hold::person(CONFIGURATION_LOST, text).with_recheck(settings.probe)
     })
 }
 
-/// Says that a machine has lost its configuration, and how to repair it.
-pub fn describe_lost_configuration(machine: &TalosMachine) -> String {
+/// Returns what the status says to a machine that has lost its configuration; `None` for any other machine. Another hold may come before
+/// the repair, such as a secrets bundle with other keys.
+pub fn lost_configuration_message(machine: &TalosMachine) -> Option<&str> {
+    let ready = ready(machine).filter(|_| has_lost_configuration(machine))?;
+    Some(&ready.message)
+}
+
+fn describe_repair(machine: &TalosMachine) -> String {
     format!(
-        "{LOST_CAUSE} (docs/guides/troubleshooting.md). Run ichor config render {} {RENDER_FLAGS} -n {}, and send that file with the fingerprint \
-         from the machine's console: talosctl {}",
+        "{LOST_CAUSE}. {REVERT_FIRST}. Then run ichor config render {} {RENDER_FLAGS} -n {}, and send that file with the fingerprint from the \
+         machine's console: talosctl {}. {TO_DISCARD}",
         machine.name_any(),
         machine.namespace().unwrap_or_default(),
         apply_arguments(machine.dial_endpoint().and_then(|text| text.parse().ok()))

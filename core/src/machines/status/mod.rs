@@ -248,20 +248,20 @@ fn add_reading(status: &mut TalosMachineStatus, facts: &Facts, runs: bool) {
             // A person confirms a disk together with the fingerprint, so both are from the same
             // reading.
             status.hardware = Some(seen.hardware.clone());
-            // The repair is rendered with this version. The TalosCluster may name an older one than etcd's data needs.
+            // These fields describe the data that has remained. The repair is rendered with them, because the objects may differ.
             if !is_configuration_lost(facts) {
                 status.kubernetes_version = None;
+                status.encryption = None;
+                status.has_etcd_partition = None;
             }
             status.keys_hash = None;
             status.settings = None;
             status.cluster_settings.clear();
-            status.encryption = None;
             status.virtual_addresses.clear();
             status.etcd = None;
             status.pod_network_seen = None;
             status.ignores_roles = None;
             status.running_image = None;
-            status.has_etcd_partition = None;
             status.image_record = None;
             status.installation = None;
             status.network_try = None;

@@ -187,6 +187,7 @@ fn only_a_member_with_talos_and_its_data_has_lost_its_configuration() {
         };
         let stored = facts.machine.status.get_or_insert_default();
         stored.kubernetes_version = Some("v1.36.1".to_owned());
+        stored.encryption = Some(Box::default());
         let seen = waiting(&mut facts);
         seen.fingerprint = "another".to_owned();
         seen.hardware.disks = vec![ichor_crds::HardwareDisk {
@@ -197,6 +198,7 @@ fn only_a_member_with_talos_and_its_data_has_lost_its_configuration() {
         let status = reported(&facts).status;
         assert_eq!(ready(&status).1, want, "{what}");
         assert_eq!(status.kubernetes_version.is_some(), want == lost, "{what}");
+        assert_eq!(status.encryption.is_some(), want == lost, "{what}");
         facts.machine.status = Some(status);
         let awaits_approval = crate::overview::awaits_approval(&facts.machine);
         assert_eq!(awaits_approval, want == approve, "{what}");

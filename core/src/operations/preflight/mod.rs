@@ -44,8 +44,9 @@ type Check = fn(&Facts<'_>, &Readings) -> Vec<Finding>;
 
 /// The checks, in the order in which a plan shows their findings. Data loss comes last, so that it
 /// appears right above the prompt for confirmation.
-const CHECKS: [Check; 37] = [
+const CHECKS: [Check; 38] = [
     request::downgrade,
+    request::reset_without_wipe,
     kubernetes::removed_apis,
     kubernetes::components,
     request::breaking_changes,

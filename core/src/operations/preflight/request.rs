@@ -7,7 +7,8 @@ use crate::cluster::versions;
 use crate::common::text::listed;
 use crate::common::version::is_older;
 use crate::config::breaking;
-use crate::operations::kinds::{Request, Scope};
+use crate::machines::{TO_DISCARD, has_lost_configuration};
+use crate::operations::kinds::{NodeAction, Request, Scope};
 use crate::talos::membership::{health, is_running};
 use crate::{HasConditions as _, MachineExt as _};
 use ichor_crds::TalosMachine;
@@ -40,6 +41,26 @@ pub(super) fn downgrade(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
         .refusals(&selected)
         .into_iter()
         .map(|why| refused(why).holding(Hold::Refused))
+        .collect()
+}
+
+/// Refuses the reset of a machine that has only lost its configuration. It would take the machine out of etcd, and leave its data
+/// [maintenance-is-wiped].
+pub(super) fn reset_without_wipe(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
+    let Request::Node(NodeAction::Reset, node) = facts.request() else {
+        return Vec::new();
+    };
+    facts
+        .machines
+        .iter()
+        .filter(|machine| machine.metadata.name == node.machine && has_lost_configuration(machine))
+        .map(|machine| {
+            let text = format!(
+                "{} has lost its configuration, so Ichor cannot wipe the data on its disk. ichor status shows the repair. {TO_DISCARD}",
+                machine.label()
+            );
+            Finding::warning(text).holding(Hold::Refused)
+        })
         .collect()
 }
 

@@ -2,7 +2,7 @@
 
 use super::operation::cancel_by_name;
 use super::wording::{in_git, not_known_step, unreported};
-use crate::machines::{RENDER_FLAGS, apply_arguments};
+use crate::machines::{RENDER_FLAGS, REVERT_FIRST, TO_DISCARD, apply_arguments};
 use crate::operations::Class;
 use crate::operations::steps::{ADVICE_IF_MACHINE_STAYS_DOWN, ADVICE_IF_TALOS_HANGS};
 use crate::overview::inventory::{MACHINE, OPERATION};
@@ -181,25 +181,22 @@ impl Inventory {
         vec![step]
     }
 
-    /// Returns the steps that give a machine its configuration again. talosctl passes no guard of Ichor,
-    /// so a failed change must leave the objects first.
+    /// Returns the steps that give a machine its configuration again.
     fn lost_configuration_row(&self, name: &str, machine: &MachineDigest) -> Vec<Step> {
-        let mut members = self.members(&machine.cluster);
-        let mut steps = if members.any(|(_, member)| member.has_failed_change) {
-            self.failed_change_row(machine)
-        } else {
-            Vec::new()
-        };
         let words = self.machine_arguments(name);
-        steps.push(Step::ichor(
-            "Render its configuration, with all pending changes. The file has the cluster's keys, so delete it afterwards",
-            format!("config render {words} {RENDER_FLAGS}"),
-        ));
-        steps.push(Step::talosctl(
-            "Send it with the fingerprint from the last line \"server certificate issued\" on the machine's console",
-            &apply_arguments(machine.address),
-        ));
-        steps
+        vec![
+            Step::ichor(
+                format!(
+                    "{REVERT_FIRST}. Then render its configuration, which has the cluster's keys"
+                ),
+                format!("config render {words} {RENDER_FLAGS}"),
+            ),
+            Step::talosctl(
+                "Send that file with the fingerprint from the last line \"server certificate issued\" on the machine's console, and delete it",
+                &apply_arguments(machine.address),
+            ),
+            Step::say(TO_DISCARD),
+        ]
     }
 
     /// Returns the steps for a machine that only another reboot repairs. The operation of its last reboot

@@ -431,24 +431,6 @@ fn the_controller_may_be_away_for_a_while_when_its_only_control_plane_restarts()
 }
 
 #[test]
-fn a_lost_configuration_is_rendered_only_after_the_revert_of_a_failed_change() {
-    let lost = machine("a", "ConfigurationLost");
-    let failed = with(
-        machine("b", "NotRunning"),
-        &[condition("ChangeFailed", "True", "Unhealthy", "why")],
-    );
-    for (other, first) in [
-        (machine("b", "Converged"), "Render its configuration"),
-        (failed, "Revert or correct"),
-    ] {
-        let all = inventory(cluster(), &[lost.clone(), other]);
-        let steps = sentences(&all.machine_steps("a", now()), "ichor-system");
-        assert!(steps.starts_with(first), "{steps}");
-        assert!(steps.ends_with("FINGERPRINT -f config.yaml"), "{steps}");
-    }
-}
-
-#[test]
 fn a_failed_change_is_one_entry_for_people_and_keeps_its_items() {
     let failed = with(
         machine("b", "NotRunning"),

@@ -2,9 +2,10 @@
 
 use crate::actions::text::rows::{visible, volume};
 use ichor_core::common::text::namespace_flag;
-use ichor_core::machines::{describe_lost_configuration, has_lost_configuration};
+use ichor_core::machines::lost_configuration_message;
 use ichor_core::talos::disks::{self, Disk};
 use ichor_core::talos::installation::link_with_current_mac;
+use ichor_crds::text::escape_lines;
 use ichor_crds::{
     Approval as State, Hardware, HardwareDisk, Install, LocalReference, MachineAddressing,
     MachineNetwork, MachineRole, NodeAddress, Route, TalosMachine, TalosMachineSpec,
@@ -82,8 +83,8 @@ impl ApprovalRequest {
     }
 
     fn build(&self, machine: &TalosMachine) -> Result<Approval, String> {
-        if has_lost_configuration(machine) {
-            return Err(describe_lost_configuration(machine));
+        if let Some(message) = lost_configuration_message(machine) {
+            return Err(escape_lines(message).into_owned());
         }
         let status = machine.status.clone().unwrap_or_default();
         let flag = namespace_flag(machine.metadata.namespace.as_deref());

@@ -38,9 +38,10 @@ async fn the_only_control_plane_keeps_its_etcd_after_its_configuration_was_empti
     let node = cluster.fleet.node("emptied-cp")?;
     cluster.settled().await?;
     let member = node.etcd_member_id().context("a member of etcd")?;
-    // After an upgrade by an operation, the TalosCluster still names the older version.
-    let older = json!({"kubernetesVersion": "v1.37.1"});
-    cluster.set(&older).await?;
+    // After an upgrade by an operation, the TalosCluster still names the older version. The partition is only for new control planes.
+    let edit =
+        json!({"kubernetesVersion": "v1.37.1", "controlPlane": {"etcdPartitionSize": "10GiB"}});
+    cluster.set(&edit).await?;
 
     node.power_off_before_flush();
     node.power_on();
@@ -60,11 +61,15 @@ async fn the_only_control_plane_keeps_its_etcd_after_its_configuration_was_empti
     );
     let refused = run(&approve).await?;
     ensure!(!refused.ok && refused.err.contains(apply), "{refused:?}");
+    let reset = run("ichor machine reset emptied-cp --dry-run").await?;
+    ensure!(format!("{reset:?}").contains("cannot wipe"), "{reset:?}");
 
     let rendered = run(&render.replace("config.yaml", "-")).await?;
     ensure!(rendered.ok, "{}", rendered.err);
     let keeps_version = rendered.out.contains("/kube-apiserver:v1.37.2");
     ensure!(keeps_version, "the render would downgrade Kubernetes");
+    ensure!(!rendered.out.contains("name: ETCD"), "it would hide etcd");
+    ensure!(rendered.out.contains("installer"), "it lacks an image");
     node.edit_config(&rendered.out)?;
     cluster.gets_reason(&node, CONVERGED).await?;
     ensure_eq!(node.etcd_member_id(), Some(member));
