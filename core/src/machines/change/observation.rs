@@ -154,6 +154,9 @@ impl<'a> Observation<'a> {
     /// Returns what a failed change has broken, if Ichor knows more than the machine's health.
     pub(super) fn cause(&self, failure: Failure) -> Option<&str> {
         match failure {
+            Failure::Undone if self.contact == Contact::Wiped => {
+                Some("The machine has lost its whole configuration")
+            }
             Failure::Undone => self.defect.as_deref().or(self.earlier_defect.as_deref()),
             Failure::Unhealthy | Failure::Lost => self.defect.as_deref(),
         }

@@ -20,8 +20,7 @@ pub(crate) const LOST_CAUSE: &str =
     "the machine has lost its configuration, but its disk still has its data";
 
 /// The condition of the repair. talosctl passes none of Ichor's guards.
-pub(crate) const REVERT_FIRST: &str =
-    "First revert any change that has failed, awaits an acceptance or needs a new installation";
+pub(crate) const REVERT_FIRST: &str = "To repair it, first revert any change that has failed, awaits an acceptance or needs a new installation";
 
 /// The way out for a person who does not want the data, or cannot unlock it.
 pub(crate) const TO_DISCARD: &str = "Only to discard the data, erase the partition EPHEMERAL, and approve the machine again (docs/guides/troubleshooting.md)";
@@ -45,11 +44,11 @@ pub(crate) fn is_configuration_lost(facts: &Facts) -> bool {
             .is_some_and(|seen| has_installation_with_data(&seen.hardware))
 }
 
-/// Returns the hold `ConfigurationLost`.
+/// Returns the hold `ConfigurationLost`. The repair changes no object, so only a recheck ends the advice.
 pub(crate) fn lost_configuration_hold(facts: &Facts, settings: &Settings) -> Option<Hold> {
     is_configuration_lost(facts).then(|| {
         let text = describe_repair(&facts.machine);
-        Hold::person(CONFIGURATION_LOST, text).with_recheck(settings.probe)
+        Hold::person(CONFIGURATION_LOST, text).with_recheck(settings.recheck)
     })
 }
 
@@ -62,8 +61,8 @@ pub fn lost_configuration_message(machine: &TalosMachine) -> Option<&str> {
 
 fn describe_repair(machine: &TalosMachine) -> String {
     format!(
-        "{LOST_CAUSE}. {REVERT_FIRST}. Then run ichor config render {} {RENDER_FLAGS} -n {}, and send that file with the fingerprint from the \
-         machine's console: talosctl {}. {TO_DISCARD}",
+        "{LOST_CAUSE} (docs/guides/troubleshooting.md). {REVERT_FIRST}. Then run ichor config render {} {RENDER_FLAGS} -n {}, and send that file with the fingerprint from the \
+         machine's console: talosctl {}",
         machine.name_any(),
         machine.namespace().unwrap_or_default(),
         apply_arguments(machine.dial_endpoint().and_then(|text| text.parse().ok()))

@@ -56,7 +56,7 @@ pub(super) fn reset_without_wipe(facts: &Facts<'_>, _: &Readings) -> Vec<Finding
         .filter(|machine| machine.metadata.name == node.machine && has_lost_configuration(machine))
         .map(|machine| {
             let text = format!(
-                "{} has lost its configuration, so Ichor cannot wipe the data on its disk. ichor status shows the repair. {TO_DISCARD}",
+                "the reset is refused: {} has lost its configuration, so Ichor cannot wipe the data on its disk. ichor status shows the repair. {TO_DISCARD}",
                 machine.label()
             );
             Finding::warning(text).holding(Hold::Refused)

@@ -1,7 +1,7 @@
 //! The next steps for a machine.
 
 use super::operation::cancel_by_name;
-use super::wording::{in_git, not_known_step, unreported};
+use super::wording::{IF_EMPTIED, in_git, not_known_step, unreported};
 use crate::machines::{RENDER_FLAGS, REVERT_FIRST, TO_DISCARD, apply_arguments};
 use crate::operations::Class;
 use crate::operations::steps::{ADVICE_IF_MACHINE_STAYS_DOWN, ADVICE_IF_TALOS_HANGS};
@@ -20,7 +20,7 @@ use k8s_openapi::jiff::Timestamp;
 const COMPARE_AND_APPROVE: &str =
     "Open the console of the machine to compare its fingerprint, and approve the machine";
 const ONLY_IF_GONE: &str = "Only if it is destroyed or stays off";
-const POWER_ON: &str = "If the machine is off, for example after a shutdown, power it on. If its console repeats \"config not found\", a power cut has only emptied its configuration (docs/guides/troubleshooting.md)";
+const POWER_ON: &str = "If the machine is off, for example after a shutdown, power it on";
 const FOLLOW_MACHINE: &str =
     "If the machine only has a new address or UUID, follow the advice in the message";
 const REPAIR_FIREWALL: &str = "If there is no other machine, repair the firewall with talosctl (docs/guides/own-cluster-down.md)";
@@ -172,7 +172,10 @@ impl Inventory {
                 format!("cluster show {cluster}"),
             ),
             UNREACHABLE if machine.boots_new_talos => hanging_boot_step(),
-            UNREACHABLE => return self.unreachable_row(POWER_ON, name, machine, now),
+            UNREACHABLE => {
+                let recovery = format!("{POWER_ON}. {IF_EMPTIED}");
+                return self.unreachable_row(&recovery, name, machine, now);
+            }
             reason::IDENTITY_MISMATCH => {
                 return self.unreachable_row(FOLLOW_MACHINE, name, machine, now);
             }
@@ -187,12 +190,12 @@ impl Inventory {
         vec![
             Step::ichor(
                 format!(
-                    "{REVERT_FIRST}. Then render its configuration, which has the cluster's keys"
+                    "{REVERT_FIRST}. Then render its configuration. The file has the cluster's keys, so delete it after the repair"
                 ),
                 format!("config render {words} {RENDER_FLAGS}"),
             ),
             Step::talosctl(
-                "Send that file with the fingerprint from the last line \"server certificate issued\" on the machine's console, and delete it",
+                "Send that file with the fingerprint from the last line \"server certificate issued\" on the machine's console, and wait a minute",
                 &apply_arguments(machine.address),
             ),
             Step::say(TO_DISCARD),

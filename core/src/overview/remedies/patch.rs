@@ -1,6 +1,6 @@
 //! The next steps for a patch, and for a change that has failed or needs an acceptance.
 
-use super::wording::in_git;
+use super::wording::{IF_EMPTIED, in_git};
 use crate::common::applied::is_applied;
 use crate::common::text::listed;
 use crate::git::restored::is_created_since_loss;
@@ -41,9 +41,9 @@ impl Inventory {
             )];
         }
         if machine.has_failed_change && machine.is_silent() {
-            steps.push(Step::say(
-                "If the machine stays unreachable, look at its console",
-            ));
+            steps.push(Step::say(format!(
+                "If the machine stays unreachable, look at its console. {IF_EMPTIED}"
+            )));
         }
         if machine.awaits == Awaits::Acceptance {
             steps.extend(self.acceptance_row(&machine.cluster));

@@ -431,6 +431,18 @@ fn the_controller_may_be_away_for_a_while_when_its_only_control_plane_restarts()
 }
 
 #[test]
+fn a_machine_that_falls_silent_after_a_change_may_have_an_empty_configuration() {
+    let silent = with(
+        machine("a", "CurrentConfigUnavailable"),
+        &[condition("ChangeFailed", "True", "Lost", "why")],
+    );
+    let steps = inventory(cluster(), &[silent]).machine_steps("a", now());
+    let text = sentences(&steps, "ichor-system");
+    assert!(text.starts_with("Revert or correct"), "{text}");
+    assert!(text.contains("config not found"), "{text}");
+}
+
+#[test]
 fn a_failed_change_is_one_entry_for_people_and_keeps_its_items() {
     let failed = with(
         machine("b", "NotRunning"),

@@ -3,6 +3,9 @@
 use crate::git::tools::Tool;
 use crate::overview::Step;
 
+/// The advice for a silent machine, because Talos does not flush a new configuration to the disk.
+pub(super) const IF_EMPTIED: &str = "If its console repeats \"config not found\", a power cut has only emptied its configuration (docs/guides/troubleshooting.md)";
+
 pub(super) const GOES_ON: &str = "Ichor keeps trying";
 
 /// Returns the step for an object about which Ichor has not reported anything.

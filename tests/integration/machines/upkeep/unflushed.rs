@@ -61,8 +61,14 @@ async fn the_only_control_plane_keeps_its_etcd_after_its_configuration_was_empti
     );
     let refused = run(&approve).await?;
     ensure!(!refused.ok && refused.err.contains(apply), "{refused:?}");
-    let reset = run("ichor machine reset emptied-cp --dry-run").await?;
-    ensure!(format!("{reset:?}").contains("cannot wipe"), "{reset:?}");
+    let name = node.name();
+    let block =
+        json!({"name": name, "confirm": name, "force": true, "confirmClusterName": "emptied"});
+    let reset = cluster
+        .request(json!({"kind": "reset", "node": block}))
+        .await?;
+    reset.says("the reset is refused").await?;
+    reset.cancel().await?;
 
     let rendered = run(&render.replace("config.yaml", "-")).await?;
     ensure!(rendered.ok, "{}", rendered.err);
