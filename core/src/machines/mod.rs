@@ -64,9 +64,7 @@ pub(crate) use hold::Hold;
 pub use installer_error::INSTALLER_HAS_RUN;
 pub(crate) use installer_error::describe_failed_installation;
 pub(crate) use joining::bootstrap::needs_evidence;
-pub(crate) use joining::lost::{
-    LOST_CAUSE, RENDER_FLAGS, REVERT_FIRST, TO_DISCARD, apply_arguments,
-};
+pub(crate) use joining::lost::{LOST_CAUSE, REVERT_FIRST, TO_DISCARD, apply_arguments};
 pub use joining::lost::{has_lost_configuration, lost_configuration_message};
 pub(crate) use joining::order::is_joining;
 pub use joining::order::{affects_others, is_new, is_waiting, may_be_joining};

@@ -25,9 +25,6 @@ pub(crate) const REVERT_FIRST: &str = "To repair it, first revert any change tha
 /// The way out for a person who does not want the data, or cannot unlock it.
 pub(crate) const TO_DISCARD: &str = "Only to discard the data, erase the partition EPHEMERAL, and approve the machine again (docs/guides/troubleshooting.md)";
 
-/// The flags with which `ichor config render` writes the file that [`apply_arguments`] names.
-pub(crate) const RENDER_FLAGS: &str = "--show-secrets --file config.yaml";
-
 /// Whether the status shows a member that is in maintenance mode, and still has its data.
 pub fn has_lost_configuration(machine: &TalosMachine) -> bool {
     machine.is_approved()
@@ -61,8 +58,8 @@ pub fn lost_configuration_message(machine: &TalosMachine) -> Option<&str> {
 
 fn describe_repair(machine: &TalosMachine) -> String {
     format!(
-        "{LOST_CAUSE} (docs/guides/troubleshooting.md). {REVERT_FIRST}. Then run ichor config render {} {RENDER_FLAGS} -n {}, and send that file with the fingerprint from the \
-         machine's console: talosctl {}",
+        "{LOST_CAUSE} (docs/guides/troubleshooting.md). {REVERT_FIRST}. Then run ichor config render {} --show-secrets --file config.yaml -n {}, \
+         and send that file with the fingerprint from the machine's console: talosctl {}",
         machine.name_any(),
         machine.namespace().unwrap_or_default(),
         apply_arguments(machine.dial_endpoint().and_then(|text| text.parse().ok()))

@@ -2,7 +2,7 @@
 
 use super::operation::cancel_by_name;
 use super::wording::{IF_EMPTIED, in_git, not_known_step, unreported};
-use crate::machines::{RENDER_FLAGS, REVERT_FIRST, TO_DISCARD, apply_arguments};
+use crate::machines::{REVERT_FIRST, TO_DISCARD, apply_arguments};
 use crate::operations::Class;
 use crate::operations::steps::{ADVICE_IF_MACHINE_STAYS_DOWN, ADVICE_IF_TALOS_HANGS};
 use crate::overview::inventory::{MACHINE, OPERATION};
@@ -192,7 +192,7 @@ impl Inventory {
                 format!(
                     "{REVERT_FIRST}. Then render its configuration. The file has the cluster's keys, so delete it after the repair"
                 ),
-                format!("config render {words} {RENDER_FLAGS}"),
+                format!("config render {words} --show-secrets --file config.yaml"),
             ),
             Step::talosctl(
                 "Send that file with the fingerprint from the last line \"server certificate issued\" on the machine's console, and wait a minute",
