@@ -1,4 +1,4 @@
-# An image that contains only the static program and its licences, and runs as user 65532: docker build -t ichor:v0.12.0 .
+# An image that contains only the static program and its licences, and runs as user 65532: docker build -t ichor:v0.13.0 .
 # The CLI for Linux, in folders like those of ~/.local: docker build --target cli --output target/cli .
 # Docker needs buildx. The compilers run on this computer's architecture, and compile for --platform linux/amd64 or linux/arm64.
 # `make dist` builds both without a container engine.
@@ -25,7 +25,7 @@ RUN case "$TARGETARCH" in \
 WORKDIR /src
 COPY . .
 COPY --from=page /src/web/dist web/dist
-# The image that `ichor init` installs, such as registry.internal/ichor:v0.12.0. Without it, that command requires --image.
+# The image that `ichor init` installs, such as registry.internal/ichor:v0.13.0. Without it, that command requires --image.
 ARG ICHOR_RELEASE_IMAGE
 # Because of --target, build scripts and macros do not get RUSTFLAGS. Builds for two platforms share the caches, and run one after the other.
 RUN --mount=type=cache,id=ichor-registry,sharing=locked,target=/usr/local/cargo/registry \

@@ -1,4 +1,4 @@
-# Publishes a tag such as v0.12.0: the files as a GitHub release, and the signed image and chart in the repository's registry.
+# Publishes a tag such as v0.13.0: the files as a GitHub release, and the signed image and chart in the repository's registry.
 # A run that is started by hand is a rehearsal: it does everything but the last step, and keeps the files as an artifact.
 name: release
 on:

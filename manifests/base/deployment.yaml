@@ -49,7 +49,7 @@ spec:
         effect: NoSchedule
       containers:
       - name: controller
-        image: ichor:v0.12.0 # set name and tag with the "images" field of an overlay's kustomization
+        image: ichor:v0.13.0 # set name and tag with the "images" field of an overlay's kustomization
         imagePullPolicy: IfNotPresent
         args:
         - controller

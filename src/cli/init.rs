@@ -50,7 +50,7 @@ pub type MachineValue = (NodeAddress, String);
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = "Examples:
   # One machine, with the image from your own registry
-  ichor init lab --control-planes 10.5.0.11 --image registry.internal/ichor:v0.12.0
+  ichor init lab --control-planes 10.5.0.11 --image registry.internal/ichor:v0.13.0
 
   # Three control planes behind a load balancer
   ichor init prod --control-planes 10.5.0.2,10.5.0.3,10.5.0.4 --endpoint https://10.5.0.9:6443
@@ -132,7 +132,7 @@ pub fn parse_machine_fingerprint(text: &str) -> Result<MachineValue, String> {
 
 fn parse_image(text: &str) -> Result<String, String> {
     if text.is_empty() || text.contains("://") || text.contains(char::is_whitespace) {
-        return Err("must be an image such as registry.internal/ichor:v0.12.0".to_owned());
+        return Err("must be an image such as registry.internal/ichor:v0.13.0".to_owned());
     }
     Ok(text.to_owned())
 }

@@ -10,7 +10,7 @@ spec:
   source:
     repoURL: registry.internal/charts
     chart: ichor
-    targetRevision: 0.12.0
+    targetRevision: 0.13.0
     helm:
       valuesObject:
         image: {repository: registry.internal/ichor}

@@ -17,7 +17,7 @@ metadata:
 spec:
   interval: 1h
   url: oci://registry.internal/charts/ichor
-  ref: {tag: 0.12.0}
+  ref: {tag: 0.13.0}
   layerSelector:
     mediaType: application/vnd.cncf.helm.chart.content.v1.tar+gzip
     operation: copy

@@ -5,10 +5,28 @@ use super::data;
 use anyhow::{Result, ensure};
 use serde_json::Value;
 
-/// A case of release 0.11.0, the kind of one of its objects, the path of a field, and a part of that field's JSON. In a list, a part of
-/// the path is an index, or the type of a condition.
+/// A case, the kind of one of its objects, the path of a field, and a part of that field's JSON. In a list, a part of the path is an
+/// index, or the type of a condition.
+type Form = (&'static str, &'static str, &'static str, &'static str);
+
+/// The kind of the first line of a recording, which describes the machines.
+const HEADER: &str = "";
+
 #[rustfmt::skip]
-const FORMS: &[(&str, &str, &str, &str)] = &[
+const OF_0_12_0: &[Form] = &[
+    ("undeclared", HEADER, "machines.worker.talos", "v1.15.0"),
+    ("undeclared", HEADER, "machines.worker.config", "logLevel: warn"),
+    ("undeclared", HEADER, "machines.worker.config", "reserved: {memory: 512Mi}"),
+    ("undeclared", HEADER, "machines.worker.config", "searchDomains: {domains: []}"),
+    ("unsent", "TalosConfigPatch", "spec.patch", "searchDomains: {domains: []}"),
+    ("etcd", "TalosMachine", "status.reboot.parts", "cluster.etcd.extraArgs"),
+    ("password", "TalosMachine", "status.reboot.parts", "RegistryAuthConfig: password"),
+    ("unusable", "TalosMachine", "status.failedChange.verdict", "Unhealthy"),
+    ("rollout", "TalosMachine", "status.staged.purpose", "Reboot"),
+];
+
+#[rustfmt::skip]
+const OF_0_11_0: &[Form] = &[
     ("degraded", "TalosOperation", "status.machines.0.warned", "true"),
     ("degraded", "TalosOperation", "status.storageBaseline.0", "CephCluster default/rook reports OSD_DOWN (1)"),
     ("degraded", "TalosOperation", "status.machines.0.step", "reboot"),
@@ -36,9 +54,18 @@ const FORMS: &[(&str, &str, &str, &str)] = &[
 
 #[test]
 fn release_0_11_0_has_stored_each_form() -> Result<()> {
+    check_forms("0fd02474", OF_0_11_0)
+}
+
+#[test]
+fn release_0_12_0_has_stored_each_form() -> Result<()> {
+    check_forms("49408077", OF_0_12_0)
+}
+
+fn check_forms(commit: &str, forms: &[Form]) -> Result<()> {
     let mut missing = Vec::new();
-    for form @ (case, kind, path, part) in FORMS {
-        let is_stored = objects(case, kind)?
+    for form @ (case, kind, path, part) in forms {
+        let is_stored = objects(commit, case, kind)?
             .iter()
             .filter_map(|object| field(object, path))
             .any(|value| value.to_string().contains(part));
@@ -52,19 +79,19 @@ fn release_0_11_0_has_stored_each_form() -> Result<()> {
 
 #[test]
 fn release_0_11_0_has_stored_a_backup_without_encryption() -> Result<()> {
-    let backups = objects("harmful", "TalosEtcdBackup")?;
+    let backups = objects("0fd02474", "harmful", "TalosEtcdBackup")?;
     let is_plain = |backup: &Value| backup["spec"].get("encryption").is_none();
     ensure!(backups.iter().any(is_plain), "{backups:?}");
     Ok(())
 }
 
-fn objects(case: &str, kind: &str) -> Result<Vec<Value>> {
-    let text = std::fs::read_to_string(data(&format!("stored/0fd02474/{case}.jsonl")))?;
+fn objects(commit: &str, case: &str, kind: &str) -> Result<Vec<Value>> {
+    let text = std::fs::read_to_string(data(&format!("stored/{commit}/{case}.jsonl")))?;
     let mut objects: Vec<Value> = text
         .lines()
         .map(serde_json::from_str)
         .collect::<Result<_, _>>()?;
-    objects.retain(|object| object["kind"] == kind);
+    objects.retain(|object| object["kind"].as_str().unwrap_or(HEADER) == kind);
     Ok(objects)
 }
 

@@ -30,6 +30,7 @@ struct Case {
     machines: BTreeMap<String, Option<String>>,
     calls: BTreeMap<String, Vec<String>>,
     cluster: serde_json::Map<String, Value>,
+    talos: Option<String>,
     separate: bool,
     longhorn: bool,
     ceph: bool,
@@ -40,6 +41,8 @@ struct Case {
     awaits: Option<Awaited>,
     before: Vec<Value>,
     steps: Vec<Vec<Value>>,
+    #[serde(rename = "byHand")]
+    by_hand: BTreeMap<String, String>,
 }
 
 /// A case while it is recorded.
@@ -151,6 +154,9 @@ async fn make_steps(plane: &ControlPlane, runs: &[Run]) -> Result<()> {
             node.forget_calls();
         }
     }
+    for run in runs.iter().filter(|run| !run.case.by_hand.is_empty()) {
+        run.edit_by_hand()?;
+    }
     settle(plane).await
 }
 
@@ -162,11 +168,15 @@ impl Run {
         file: PathBuf,
         case: Case,
     ) -> Result<Self> {
+        let machine = || Machine {
+            talos: case.talos.clone(),
+            ..Machine::default()
+        };
         let machines = case.machines.keys().cloned();
         let header = Header {
             cluster: cluster.clone(),
             stopped: clock::now(),
-            machines: machines.map(|short| (short, Machine::default())).collect(),
+            machines: machines.map(|short| (short, machine())).collect(),
             longhorn: Vec::new(),
             ceph: case.ceph,
             token: (!case.separate).then(|| "record.0123456789abcdef".to_owned()),
@@ -249,6 +259,19 @@ impl Run {
                 Some(method) => node.fault(Fault::on(method, Action::Ignore)),
                 None => {}
             }
+        }
+        Ok(())
+    }
+
+    /// Edits the configuration of each machine, as a person does with talosctl.
+    fn edit_by_hand(&self) -> Result<()> {
+        for node in self.site.fleet.nodes() {
+            let mut config = node.config().context("no configuration")?;
+            for (old, new) in &self.case.by_hand {
+                ensure!(config.contains(old), "{} lacks {old:?}", node.name());
+                config = config.replace(old, new);
+            }
+            node.edit_config(&config)?;
         }
         Ok(())
     }

@@ -4,6 +4,7 @@
 #           killed. Names that begin with "worker" or "cp" have an approved TalosMachine.
 # calls:    all calls that the last step requires of a machine, in their order, if there are others.
 # cluster:  more fields of the TalosCluster. With "bootstrap", the release installs the machines.
+# talos:    the version that the machines run, if it is not the simulator's default.
 # separate: whether the cluster has a Kubernetes API and an etcd of its own. Its keys are then part of the recording.
 # longhorn: whether that API has Longhorn, with the only replica of a volume on the machine "worker".
 # ceph:     whether that API has Ceph, with one OSD down. When the work is continued, a second one is down for a while.
@@ -17,6 +18,7 @@
 # before:   objects that exist before the machines are approved.
 # steps:    lists of objects, which get the cluster as their clusterRef and as their default name. A step begins when the
 #           controller has nothing left to do. An object with "delete" is deleted.
+# byHand:   texts that a person replaces in the configuration of each machine, after the last step.
 
 reboot:
   machines: {cp: null, worker: Reboot}
@@ -347,6 +349,54 @@ harmful:
       spec:
         target: {role: worker}
         volumes: [{name: data, diskSelector: {match: '!system_disk'}, minSize: 100GiB}]
+
+# The machines run two settings that release 0.12.0 does not know, and an empty list that it does not see. No patch has them.
+undeclared:
+  machines: {cp: null, worker: null}
+  talos: v1.15.0
+  cluster: &latest {<<: *new, talosVersion: v1.15.0}
+  steps:
+  - - {kind: TalosCluster, spec: &runningLatest {<<: *running, talosVersion: v1.15.0}}
+  - - {kind: TalosConfigPatch, spec: {patch: 'machine: {sysctls: {vm.max_map_count: "262144"}}'}}
+  byHand:
+    "kind: ResolverConfig\n": |2
+        logLevel: warn
+      kind: ResolverConfig
+      searchDomains: {domains: []}
+      ---
+      apiVersion: v1alpha1
+      kind: WorkloadResourceConfig
+      reserved: {memory: 512Mi}
+
+# A patch has that empty list, but the machine has never got it.
+unsent:
+  machines: {cp: null}
+  talos: v1.15.0
+  cluster: *latest
+  steps:
+  - - {kind: TalosCluster, spec: *runningLatest}
+  - - {kind: TalosConfigPatch, spec: {patch: '{apiVersion: v1alpha1, kind: ResolverConfig, searchDomains: {domains: []}}'}}
+
+# A setting of etcd waits for a reboot, although Talos 1.15 needs none.
+etcd:
+  machines: {cp: null}
+  talos: v1.15.0
+  cluster: *latest
+  steps:
+  - - {kind: TalosCluster, spec: *runningLatest}
+  - - {kind: TalosConfigPatch, spec: {target: {role: controlplane}, patch: 'cluster: {etcd: {extraArgs: {election-timeout: "5000"}}}'}}
+
+# So does the password of a registry.
+password:
+  machines: {cp: null}
+  talos: v1.15.0
+  cluster: *latest
+  steps:
+  - - {kind: TalosCluster, spec: *runningLatest}
+  - - kind: Secret
+      metadata: {name: "${cluster}-login"}
+      stringData: {patch: '{apiVersion: v1alpha1, kind: RegistryAuthConfig, name: registry.internal, username: robot, password: only-for-tests}'}
+    - {kind: TalosConfigPatch, spec: {secretRef: {name: "${cluster}-login"}}}
 
 # The control plane runs the new version, one worker has installed it, and one waits.
 talos:

@@ -44,6 +44,7 @@ versions! {
     from_0_9_0: "0.9.0", ["6c0c1eae"], 1;
     from_0_10_0: "0.10.0", ["c0df6efe"], 1;
     from_0_11_0: "0.11.0", ["0fd02474"], 2;
+    from_0_12_0: "0.12.0", ["49408077"], 2;
 }
 
 /// Declares the tests of the rows. Those between the first and the last row are ignored, so that
