@@ -14,7 +14,7 @@ pub(super) const REVERT: &str =
 
 /// Returns the `tryAgain` entry that releases the last change of a machine. Its value is the time
 /// of the change, so each new attempt needs a new acceptance.
-pub(super) fn try_again(machine: &TalosMachine) -> Option<RiskyChange> {
+pub(crate) fn try_again(machine: &TalosMachine) -> Option<RiskyChange> {
     let unproven = LastChange::of(machine).record.change?;
     let recorded_at = unproven.recorded_at?;
     // Several machines may stage a change in the same second. The name keeps the consent from covering

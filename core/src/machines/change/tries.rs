@@ -188,7 +188,7 @@ pub(crate) fn same_failed_try(facts: &Facts, update: &Update) -> Option<RiskyCha
 }
 
 /// Returns the `tryAgain` entry that lets a machine repeat its last try.
-pub(super) fn try_again_of_try(machine: &TalosMachine) -> Option<RiskyChange> {
+pub(crate) fn try_again_of_try(machine: &TalosMachine) -> Option<RiskyChange> {
     let recorded_at = try_record(machine)?.recorded_at.as_ref()?.0.to_string();
     Some(change(Acceptance::TRY_AGAIN, &recorded_at, None))
 }

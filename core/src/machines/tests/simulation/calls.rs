@@ -14,7 +14,7 @@ use ichor_crds::TalosMachineStatus;
 
 impl World {
     pub fn render(&self, index: usize) -> Rendered {
-        self.wanted(index).render(self.machines[index].role)
+        self.wanted(index).render(self.machines[index].target)
     }
 
     /// Whether a read for a machine fails, which it does once in so many times.
@@ -56,7 +56,7 @@ impl World {
             let configuration = seen.configuration.get_or_insert_default();
             machine
                 .runs
-                .render(machine.role)
+                .render(machine.target)
                 .hash()
                 .clone_into(&mut configuration.hash);
             configuration.version = machine.version;
@@ -100,7 +100,7 @@ impl World {
     pub fn confirm(&mut self, index: usize, boot: u32, hash: &str) -> Answer {
         let is_reached = self.reach(index, boot).is_ok();
         let machine = &mut self.machines[index];
-        if !is_reached || machine.runs.render(machine.role).hash() != hash {
+        if !is_reached || machine.runs.render(machine.target).hash() != hash {
             return Answer::Unknown;
         }
         machine.saved = machine.runs;
@@ -131,7 +131,7 @@ impl World {
         );
         let verb = if plan.staged { "stage" } else { "apply" };
         self.note(&format!("{verb} {index}: {wanted:?}"));
-        self.expose(index, wanted);
+        self.expose(index, wanted, plan.staged);
         if !plan.staged {
             self.check_order(index);
             self.check_change_beside_operation(index, wanted);

@@ -116,7 +116,8 @@ impl Process for Controller<'_, '_> {
     }
 
     fn concerning_others(&self, _: &str) -> Vec<Stored> {
-        self.world().stored(change::gate::concerns_others)
+        let world = self.world();
+        world.stored(|machine| world.has_gate && change::gate::concerns_others(machine))
     }
 
     fn rivals(&self, _: &TalosMachine) -> Vec<Stored> {
@@ -257,7 +258,7 @@ impl Reader for Controller<'_, '_> {
     ) -> Result<Option<String>, Unread> {
         let world = self.read_talos("next_configuration", *connection).await?;
         let machine = &world.machines[self.index];
-        Ok(Some(machine.saved.render(machine.role).hash().to_owned()))
+        Ok(Some(machine.saved.render(machine.target).hash().to_owned()))
     }
 
     async fn dry_run(&self, connection: &Self::Running, _: &Rendered) -> Result<DryRun, Unread> {
@@ -288,7 +289,7 @@ impl Reader for Controller<'_, '_> {
     ) -> Result<Compared, Unread> {
         let world = self.read_talos("compare", *connection).await?;
         let machine = &world.machines[self.index];
-        let update = world.wanted(self.index).update(machine.role, machine.runs);
+        let update = world.wanted(self.index).update(machine.target, machine.runs);
         Ok(Compared {
             comparison: Comparison::Update(Box::new(update)),
             objects: Some(world.edits.to_string()),
@@ -314,25 +315,22 @@ impl Reader for Controller<'_, '_> {
         Ok(())
     }
 
-    async fn render_declared(&self, _: &Self::Cluster, _: &TalosMachine) -> Option<Rendered> {
-        Some(
-            self.read_api("render_declared")
-                .await
-                .ok()?
-                .render(self.index),
-        )
+    async fn render_declared(&self, _: &Self::Cluster, machine: &TalosMachine) -> Option<Rendered> {
+        let world = self.read_api("render_declared").await.ok()?;
+        Some(world.render(world.index_of(machine)))
     }
 
     async fn patches_of_change(
         &self,
         _: &Self::Cluster,
-        _: &TalosMachine,
+        machine: &TalosMachine,
         change: &Content,
     ) -> Option<Vec<String>> {
         let mut world = self.world();
         world.trace_call("patches_of_last_change", self.index);
-        let role = world.machines[self.index].role;
-        Some(world.wanted(self.index).of_change(role, change))
+        let index = world.index_of(machine);
+        let target = world.machines[index].target;
+        Some(world.wanted(index).of_change(target, change))
     }
 
     async fn live_machine(&self, name: &str) -> anyhow::Result<Option<Parsed<TalosMachine>>> {
@@ -412,7 +410,7 @@ impl Writer for Controller<'_, '_> {
             let mut world = self.world();
             let wanted = world.wanted(self.index);
             world.note(&format!("install {}: {wanted:?}", self.index));
-            world.expose(self.index, wanted);
+            world.expose(self.index, wanted, false);
         }
         self.request("configure").await.install(self.index, &plan);
         Ok(Next::After(LIMITS.watch))

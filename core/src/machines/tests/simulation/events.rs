@@ -12,6 +12,8 @@ pub enum Event {
     Edit(Setting, Value),
     /// A commit has this setting, and edits the label, too.
     Commit(Setting, Value),
+    /// A person corrects the patches of a broken machine alone.
+    CorrectOne,
     /// An operation switches a worker off.
     PowerOff(usize),
     Pause(bool),
@@ -37,6 +39,8 @@ pub enum Event {
     Accept,
     /// A person lets Ichor stage the pending changes on all machines.
     Stage,
+    /// A person removes those entries again.
+    Unstage,
     AddMachine,
     Upgrade,
     Restart,
@@ -57,7 +61,7 @@ impl World {
         } else {
             value
         };
-        match self.script.below(55) {
+        match self.script.below(62) {
             0..3 => Event::Edit(Setting::Sysctl, live),
             3..7 => Event::Edit(Setting::Env, value),
             7 => Event::Edit(Setting::Name, or_absent(Value::Sickens)),
@@ -85,7 +89,11 @@ impl World {
             46..48 => Event::RollingReboot(value.is_bad()),
             48..50 => Event::Cancel,
             50..52 => Event::PauseOperations(value != Value::Absent),
-            52 => Event::Stage,
+            52..54 => Event::Stage,
+            54 => Event::Unstage,
+            55..57 => Event::Edit(Setting::Needed, or_absent(Value::Sickens)),
+            57 => Event::Edit(Setting::Name, or_absent(Value::Sickens)),
+            58..60 => Event::CorrectOne,
             _ => Event::Restart,
         }
     }
@@ -103,7 +111,12 @@ impl World {
         let has_effect = self.carry_out(event);
         if matches!(
             event,
-            Event::Edit(..) | Event::Commit(..) | Event::Pause(_) | Event::Rolling(_)
+            Event::Edit(..)
+                | Event::Commit(..)
+                | Event::CorrectOne
+                | Event::Unstage
+                | Event::Pause(_)
+                | Event::Rolling(_)
         ) {
             self.edits += 1;
             let is_in_secret =
@@ -111,6 +124,9 @@ impl World {
             if !is_in_secret {
                 self.report_edits();
             }
+        }
+        for machine in &mut self.machines {
+            machine.corrected.retain(|part| self.patches.have(*part));
         }
         self.end_exposures();
         has_effect
@@ -132,6 +148,7 @@ impl World {
                 };
                 true
             }
+            Event::CorrectOne => broken.is_some_and(|index| self.correct_one(index)),
             Event::PowerOff(index) => self.power_off(index),
             Event::Pause(is_paused) => {
                 self.cluster.spec.paused.replace(is_paused).unwrap_or(false) != is_paused
@@ -169,6 +186,11 @@ impl World {
             Event::PauseOperations(is_paused) => self.pause_operations(is_paused),
             Event::Accept => self.accept(|_| true),
             Event::Stage => self.accept_pending_changes(),
+            Event::Unstage => {
+                let entries = &mut self.cluster.spec.accept;
+                let removed = entries.extract_if(.., |entry| entry.setting == Acceptance::STAGE);
+                removed.count() > 0
+            }
             Event::AddMachine => {
                 self.add_machine(WORKER);
                 true
@@ -191,13 +213,25 @@ impl World {
             .map(RiskyChange::acceptance)
             .filter(selects)
             .collect();
-        if entries
-            .iter()
-            .any(|entry| entry.setting == Acceptance::TRY_AGAIN)
-        {
-            self.allow_next_exposure();
+        for entry in &entries {
+            self.allow_next_exposure(entry);
         }
         self.add_acceptances(entries)
+    }
+
+    /// Gives a machine good values instead of the bad ones that it runs. Returns whether it had any.
+    fn correct_one(&mut self, index: usize) -> bool {
+        let wanted = self.wanted(index);
+        let machine = &mut self.machines[index];
+        let own = [Setting::Sysctl, Setting::Env, Setting::Name, Setting::Kubelet];
+        let parts = own.map(|setting| (setting as usize, wanted.0[setting as usize]));
+        let before = machine.corrected.len();
+        for part in parts {
+            if self.has_own_values && part.1.is_bad() && machine.runs.have(part) {
+                machine.corrected.push(part);
+            }
+        }
+        machine.corrected.len() > before
     }
 
     fn accept_pending_changes(&mut self) -> bool {

@@ -182,8 +182,21 @@ fn a_person_reboots_two_stuck_control_planes_into_their_correction() {
 
 /// Runs the schedule of a seed.
 fn play(seed: u64, trace: Trace) -> String {
-    let mut world = World::of_size(seed, Size::of_seed(seed));
+    let mut world = world_of_seed(seed);
     world.trace = trace;
+    play_in(world)
+}
+
+/// In two of five seeds, each machine has its own values.
+fn world_of_seed(seed: u64) -> World {
+    if seed % 5 < 2 {
+        World::with_own_values(seed, Size::of_seed(seed))
+    } else {
+        World::of_size(seed, Size::of_seed(seed))
+    }
+}
+
+fn play_in(mut world: World) -> String {
     world.has_faults = true;
     world.attempt(Event::Rolling(world.seed.is_multiple_of(2)));
     for _ in 0..10 {
@@ -198,6 +211,39 @@ fn play(seed: u64, trace: Trace) -> String {
     world.check_disks_at_rest();
     world.correct_everything();
     world.trace.digest()
+}
+
+#[test]
+fn without_the_gate_each_check_of_safety_fails() {
+    let cases: [(&str, &[Event]); 4] = [
+        ("a second machine", &[Event::Edit(Setting::Sysctl, Value::Kills)]),
+        ("a second machine", &[Event::Edit(Setting::Needed, Value::Sickens)]),
+        (
+            "after a repair by hand",
+            &[Event::Edit(Setting::Env, Value::Sickens), Event::Deliver(3), Event::Repair, Event::Deliver(4)],
+        ),
+        (
+            "on its disk",
+            &[Event::Edit(Setting::Env, Value::Kills), Event::Stage, Event::Reboot(3)],
+        ),
+    ];
+    for (fault, events) in cases {
+        for start in [World::of_size, World::with_own_values] {
+            let play = |has_gate: bool| {
+                let mut world = start(0, Size::FULL);
+                world.has_gate = has_gate;
+                for event in events {
+                    world.attempt(*event);
+                    world.run(LONG);
+                }
+                world.check_disks_at_rest();
+            };
+            play(true);
+            let panic = std::panic::catch_unwind(|| play(false)).expect_err(fault);
+            let broken = broken_requirement(&*panic);
+            assert!(broken.starts_with(spread::UNSAFE) && broken.contains(fault), "{broken}");
+        }
+    }
 }
 
 /// Returns a cluster in which a bad value has broken one machine, long ago.

@@ -8,6 +8,7 @@ use crate::machines::tests::upkeep::{between, joined, objects};
 use serde_json::json;
 use std::cell::RefCell;
 use std::collections::HashMap;
+use std::hash::Hash;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Setting {
@@ -23,6 +24,8 @@ pub enum Setting {
     Link,
     /// The only control plane gets it in try mode, if Ichor runs inside.
     Kubelet,
+    /// An item of a list that each machine has at the start. Its only other value, `Sickens`, removes it.
+    Needed,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -42,17 +45,24 @@ pub enum Value {
 
 /// The value of each setting.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub struct Patches(pub [Value; 7]);
+pub struct Patches(pub [Value; 8]);
 
 /// The index of a setting, and its value.
 pub type Part = (usize, Value);
-type Role = &'static str;
 /// The patches of a machine, and the stored parts of its last change.
-type LastChange = (Role, Patches, Vec<String>);
+type LastChange = (Target, Patches, Vec<String>);
+
+/// The machine for which patches are rendered.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct Target {
+    pub role: &'static str,
+    /// A number that a template puts into the values, so that each machine has its own.
+    pub number: Option<usize>,
+}
 
 thread_local! {
-    static FIRST: RefCell<HashMap<(Role, Patches), Rendered>> = RefCell::default();
-    static UPDATES: RefCell<HashMap<(Role, Patches, Patches), Update>> = RefCell::default();
+    static FIRST: RefCell<HashMap<(Target, Patches), Rendered>> = RefCell::default();
+    static UPDATES: RefCell<HashMap<(Target, Patches, Patches), Update>> = RefCell::default();
     static SOURCES: RefCell<HashMap<LastChange, Vec<String>>> = RefCell::default();
 }
 
@@ -101,59 +111,80 @@ impl Patches {
         self.0[at] == value
     }
 
-    pub fn render(self, role: Role) -> Rendered {
+    pub fn render(self, target: Target) -> Rendered {
         let render = || {
-            self.objects(role)
+            self.objects(target)
                 .render_first(&secrets())
                 .expect("a render")
         };
-        FIRST.with_borrow_mut(|all| all.entry((role, self)).or_insert_with(render).clone())
+        FIRST.with_borrow_mut(|all| remembered(all, (target, self), render))
     }
 
-    pub fn update(self, role: Role, runs: Self) -> Update {
-        let update = || between(&runs.objects(role), &self.objects(role));
-        UPDATES.with_borrow_mut(|all| all.entry((role, runs, self)).or_insert_with(update).clone())
+    pub fn update(self, target: Target, runs: Self) -> Update {
+        let update = || between(&runs.objects(target), &self.objects(target));
+        UPDATES.with_borrow_mut(|all| remembered(all, (target, runs, self), update))
     }
 
     /// Returns the names of the patches that have parts of a change.
-    pub(crate) fn of_change(self, role: Role, change: &Content) -> Vec<String> {
+    pub(crate) fn of_change(self, target: Target, change: &Content) -> Vec<String> {
         let parts = change.parts().iter().map(ToString::to_string);
-        let key = (role, self, parts.collect());
+        let key = (target, self, parts.collect());
         let find = || {
-            let names = patches_of_change(&self.objects(role), &secrets(), change);
+            let names = patches_of_change(&self.objects(target), &secrets(), change);
             Vec::from_iter(names.expect("a render"))
         };
-        SOURCES.with_borrow_mut(|all| all.entry(key).or_insert_with(find).clone())
+        SOURCES.with_borrow_mut(|all| remembered(all, key, find))
     }
 
-    /// Returns objects with one patch for each setting, which has the name of its field.
-    fn objects(self, role: Role) -> Objects {
-        let mut all = objects(&joined(role), "");
-        let fields = [
+    /// Returns objects with one patch for each setting.
+    fn objects(self, target: Target) -> Objects {
+        let mut all = objects(&joined(target.role), "");
+        let names = [
             "sysctls",
             "env",
-            "certSANs",
-            "nodeLabels",
+            "certsans",
+            "nodelabels",
             "sysfs",
             "network",
             "kubelet",
+            "needed",
         ];
-        for (field, value) in fields.into_iter().zip(self.0) {
-            let text = format!("{value:?}").to_lowercase();
-            let setting = match (field, value) {
-                (_, Value::Absent) => continue,
-                ("network", _) => {
-                    json!({"interfaces": [{"interface": "eth9", "mtu": 1500 + value as u16}]})
-                }
-                ("kubelet", _) => json!({"extraArgs": {"key": text}}),
-                ("certSANs", _) => json!([text]),
-                _ => json!({"key": text}),
+        for (name, value) in names.into_iter().zip(self.0) {
+            let shared = format!("{value:?}").to_lowercase();
+            let own = match target.number {
+                Some(number) => format!("{shared}-{number}"),
+                None => shared.clone(),
             };
-            let text = json!({"machine": {(field): setting}}).to_string();
+            let settings = match (name, value) {
+                ("needed", Value::Absent) => json!({"certSANs": [own]}),
+                ("needed", _) | (_, Value::Absent) => continue,
+                ("network", _) => {
+                    json!({"network": {"interfaces": [{"interface": "eth9", "mtu": 1500 + value as u16}]}})
+                }
+                ("kubelet", _) => json!({"kubelet": {"extraArgs": {"key": own}}}),
+                ("certsans", _) => json!({"certSANs": [own]}),
+                ("nodelabels", _) => json!({"nodeLabels": {"key": shared}}),
+                _ => json!({(name): {"key": own}}),
+            };
+            let text = json!({"machine": settings}).to_string();
             let mut patch = objects(&all.machine, &text).patches.remove(0);
-            patch.metadata.name = Some(field.to_lowercase());
+            patch.metadata.name = Some(name.to_owned());
             all.patches.push(patch);
         }
         all
     }
+}
+
+/// Returns the value of a key, and computes it if it is missing. With a value for each machine, the
+/// renders of thousands of seeds would not fit into the memory, so a full map begins again.
+fn remembered<K: Eq + Hash, V: Clone>(
+    all: &mut HashMap<K, V>,
+    key: K,
+    compute: impl FnOnce() -> V,
+) -> V {
+    const ENTRIES_MAX: usize = 50_000;
+    if all.len() >= ENTRIES_MAX {
+        all.clear();
+    }
+    all.entry(key).or_insert_with(compute).clone()
 }

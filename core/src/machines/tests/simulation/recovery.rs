@@ -53,6 +53,7 @@ impl World {
             (Setting::Name, 1),
             (Setting::Link, 2),
             (Setting::Kubelet, 2),
+            (Setting::Needed, 1),
         ] {
             if self.patches.0[setting as usize].is_bad() {
                 let value = match self.fixed_order {

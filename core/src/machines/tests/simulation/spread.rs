@@ -1,13 +1,19 @@
 //! Requires that a bad change stays on one machine [one-gate]. These checks read neither a clock nor
-//! a status of Ichor: the world knows what each machine runs, and what is on its disk.
+//! a verdict of Ichor: the world knows what each machine runs, and what is on its disk.
+//! `docs/development/changes.md` lists all that they excuse.
 //!
 //! A machine is *exposed* to a part if Ichor has sent it while the machine worked, and the part is in
-//! either place. A part is *bad* if it makes the sent configuration harmful.
+//! either place. A part is *bad* if it makes the sent configuration harmful. The values that a template
+//! gives to several machines are one part.
 
+use super::LONG;
 use super::operations::is_working;
 use super::patches::{Part, Patches, Setting, Value};
 use super::world::World;
-use ichor_crds::Acceptance;
+use crate::machines::change::text::try_again;
+use crate::machines::change::tries::try_again_of_try;
+use ichor_crds::{Acceptance, MachineOperationPhase};
+use kube::ResourceExt as _;
 
 /// The start of the message of each check of safety.
 pub const UNSAFE: &str = "unsafe";
@@ -15,40 +21,41 @@ pub const UNSAFE: &str = "unsafe";
 impl World {
     /// Notes that Ichor sends a configuration, in any mode or as a first configuration. Requires that
     /// no other machine is exposed to one of its bad parts, or had to be repaired because of it.
-    pub fn expose(&mut self, index: usize, sent: Patches) {
+    pub fn expose(&mut self, index: usize, sent: Patches, is_staged: bool) {
         self.end_exposures();
-        let machine = &self.machines[index];
-        let change = sent.update(machine.role, machine.runs).id();
-        if self
-            .cluster
-            .spec
-            .accept
-            .contains(&Acceptance::new(Acceptance::STAGE, change))
-        {
-            self.staged_by_consent
-                .extend(sent.parts_since(machine.runs));
-        }
-        if machine.runs.harm() {
+        let runs = self.machines[index].runs;
+        if is_staged && self.has_consent_to_stage(index, sent) {
+            let machine = &mut self.machines[index];
+            machine.staged_by_consent.extend(sent.parts_since(runs));
             return;
         }
-        let is_installed = machine.is_installed;
-        let parts: Vec<Part> = sent
-            .parts_since(machine.runs)
-            .filter(|part| is_bad(*part, sent) && !self.staged_by_consent.contains(part))
-            .collect();
-        for part in parts {
-            for other in self.existing().filter(|other| *other != index) {
-                let other = &self.machines[other];
+        if runs.harm() {
+            return;
+        }
+        for part in sent.parts_since(runs).filter(|part| is_bad(*part, sent)) {
+            let others = self.existing().filter(|other| *other != index);
+            for other in others.map(|other| &self.machines[other]) {
+                if other.corrected.contains(&part) {
+                    continue;
+                }
                 let text = format!("{UNSAFE}: a second machine is exposed to {part:?}");
                 self.require(!other.exposed_to.contains(&part), &text);
                 let text = format!("{UNSAFE}: {part:?} is sent after a repair by hand");
                 self.require(!other.repaired_from.contains(&part), &text);
             }
             // Nothing records what a new machine gets.
-            if is_installed {
+            if self.machines[index].is_installed {
                 self.machines[index].exposed_to.push(part);
             }
         }
+    }
+
+    /// Whether `spec.accept` has the entry `stage` for the change that leads a machine to `next`.
+    fn has_consent_to_stage(&self, index: usize, next: Patches) -> bool {
+        let machine = &self.machines[index];
+        let change = next.update(machine.target, machine.runs).id();
+        let entry = Acceptance::new(Acceptance::STAGE, change);
+        self.cluster.spec.accept.contains(&entry)
     }
 
     /// Notes that a person takes the bad parts from a machine.
@@ -63,36 +70,81 @@ impl World {
     pub fn end_exposures(&mut self) {
         for machine in &mut self.machines {
             let (runs, saved) = (machine.runs, machine.saved);
-            machine
-                .exposed_to
-                .retain(|part| runs.have(*part) || saved.have(*part));
+            let has_part = |part: &Part| runs.have(*part) || saved.have(*part);
+            machine.exposed_to.retain(has_part);
+            machine.staged_by_consent.retain(has_part);
             machine
                 .repaired_from
                 .retain(|part| self.patches.have(*part));
         }
     }
 
-    /// `tryAgain` allows one more exposure.
-    pub fn allow_next_exposure(&mut self) {
+    /// Forgets the exposures of the machine whose attempt an entry `tryAgain` names.
+    pub fn allow_next_exposure(&mut self, entry: &Acceptance) {
         for machine in &mut self.machines {
-            machine.exposed_to.clear();
-            machine.repaired_from.clear();
+            let attempts = [try_again(&machine.object), try_again_of_try(&machine.object)];
+            if attempts.iter().flatten().any(|it| it.acceptance() == *entry) {
+                machine.exposed_to.clear();
+                machine.repaired_from.clear();
+                machine.staged_by_consent.clear();
+            }
         }
     }
 
-    /// Requires that a power cut would change no working machine. Call this when the faults have stopped.
-    pub fn check_disks_at_rest(&self) {
-        let is_at_rest = self.cluster.spec.paused != Some(true)
-            && !self.is_ichor_down()
-            && !self.operations.iter().any(is_working);
-        for machine in self.existing().map(|index| &self.machines[index]) {
-            let works = !machine.is_silent() && !machine.runs.harm() && machine.rollback.is_none();
-            let mut staged = machine.saved.parts_since(machine.runs);
-            self.require(
-                !(is_at_rest && works) || staged.all(|part| self.staged_by_consent.contains(&part)),
-                &format!("{UNSAFE}: a machine at rest has another configuration on its disk"),
-            );
+    /// Requires that a power cut would change no working machine, unless a person wants that. Call this
+    /// when the faults have stopped.
+    pub fn check_disks_at_rest(&mut self) {
+        // The verdict on another machine may wait for the time limit of an operation.
+        if self.has_needless_stage() {
+            self.run(LONG);
         }
+        self.require(
+            !self.has_needless_stage(),
+            &format!("{UNSAFE}: a machine at rest has another configuration on its disk"),
+        );
+    }
+
+    fn has_needless_stage(&self) -> bool {
+        let is_needless = |index: usize| {
+            let machine = &self.machines[index];
+            let works = !machine.is_silent() && !machine.runs.harm() && machine.rollback.is_none();
+            works && machine.saved != machine.runs && !self.may_keep_stage(index)
+        };
+        !self.is_ichor_down() && self.existing().any(is_needless)
+    }
+
+    /// Whether an operation is about to boot the stage of a machine. With a consent or in a pause, a
+    /// stage may also stay if it is declared, and has broken no machine.
+    fn may_keep_stage(&self, index: usize) -> bool {
+        let machine = &self.machines[index];
+        let is_wanted = self.cluster.spec.paused == Some(true)
+            || self.has_consent_to_stage(index, machine.saved);
+        let is_good = |part: Part| self.wanted(index).have(part) && !self.has_broken_machine(part);
+        self.is_about_to_boot(index)
+            || (is_wanted && machine.saved.parts_since(machine.runs).all(is_good))
+    }
+
+    fn is_about_to_boot(&self, index: usize) -> bool {
+        let name = self.machines[index].object.name_any();
+        self.operations
+            .iter()
+            .filter(|operation| is_working(operation) && operation.spec.paused != Some(true))
+            .flat_map(|operation| &operation.status)
+            .flat_map(|status| &status.machines)
+            .any(|entry| entry.name == name && entry.phase == MachineOperationPhase::InProgress)
+    }
+
+    /// Whether a machine runs a bad part that Ichor has sent it, and that its patches still have.
+    fn has_broken_machine(&self, part: Part) -> bool {
+        self.existing().any(|index| {
+            let machine = &self.machines[index];
+            let was_sent =
+                machine.exposed_to.contains(&part) || machine.staged_by_consent.contains(&part);
+            was_sent
+                && machine.runs.have(part)
+                && is_bad(part, machine.runs)
+                && !machine.corrected.contains(&part)
+        })
     }
 }
 

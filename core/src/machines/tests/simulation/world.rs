@@ -2,7 +2,7 @@
 
 use super::api_server::OpenRecord;
 use super::controller::LIMITS;
-use super::patches::{Part, Patches};
+use super::patches::{Part, Patches, Target, Value};
 use super::scenario::Fault;
 use super::schedule::Work;
 use super::talos::KubeletController;
@@ -90,7 +90,9 @@ pub struct Machine {
     /// What its last try had, even if the call was lost.
     pub tried: Patches,
     pub is_off: bool,
-    pub role: &'static str,
+    pub target: Target,
+    /// The bad parts that a person has taken out of this machine's patches alone, and replaced by good ones.
+    pub corrected: Vec<Part>,
     pub exists: bool,
     pub is_installed: bool,
     pub hides_boot: bool,
@@ -124,6 +126,8 @@ pub struct Machine {
     pub exposed_to: Vec<Part>,
     /// Those that a person has taken from it, and that are still declared.
     pub repaired_from: Vec<Part>,
+    /// The parts that it has got under the acceptance `stage`, and that it still has.
+    pub staged_by_consent: Vec<Part>,
 }
 
 impl Machine {
@@ -199,8 +203,10 @@ pub struct World {
     pub is_inside: bool,
     /// Whether Ichor's process has ended together with the only control plane.
     pub has_lost_process: bool,
-    /// The parts that a person has let Ichor stage on all machines.
-    pub staged_by_consent: Vec<Part>,
+    /// Whether a template gives each machine its own values.
+    pub has_own_values: bool,
+    /// Whether the gate learns of the changes of other machines from the store.
+    pub has_gate: bool,
     /// The name of the operation that has the disruption lock.
     pub lock: Option<String>,
     /// Counts the writes of operations.
@@ -230,6 +236,15 @@ impl World {
 
     /// Returns a cluster whose machines run their objects.
     pub fn of_size(seed: u64, size: Size) -> Self {
+        Self::running(seed, size, false)
+    }
+
+    /// Returns such a cluster in which a template gives each machine its own values.
+    pub fn with_own_values(seed: u64, size: Size) -> Self {
+        Self::running(seed, size, true)
+    }
+
+    fn running(seed: u64, size: Size, has_own_values: bool) -> Self {
         let mut world = Self {
             seed,
             random: Random::new(seed),
@@ -251,7 +266,8 @@ impl World {
             control_planes: size.control_planes,
             is_inside: size.is_inside,
             has_lost_process: false,
-            staged_by_consent: Vec::new(),
+            has_own_values,
+            has_gate: true,
             lock: None,
             revision: 0,
             stale_operations: None,
@@ -293,7 +309,11 @@ impl World {
         let number = u8::try_from(self.machines.len()).expect("a small cluster");
         self.machines.push(Machine {
             object: stored(machine(number + 1, role)),
-            role,
+            target: Target {
+                role,
+                number: self.has_own_values.then_some(self.machines.len()),
+            },
+            corrected: Vec::new(),
             exists: true,
             is_installed: false,
             hides_boot: false,
@@ -319,6 +339,7 @@ impl World {
             configured_at: Duration::ZERO,
             exposed_to: Vec::new(),
             repaired_from: Vec::new(),
+            staged_by_consent: Vec::new(),
         });
     }
 
@@ -367,7 +388,17 @@ impl World {
         if self.only_workers && self.is_control_plane(index) {
             return Patches::default();
         }
-        self.patches
+        let mut wanted = self.patches;
+        for (setting, _) in &self.machines[index].corrected {
+            wanted.0[*setting] = Value::Good;
+        }
+        wanted
+    }
+
+    pub fn index_of(&self, object: &TalosMachine) -> usize {
+        let mut machines = self.machines.iter();
+        let index = machines.position(|it| it.object.metadata.name == object.metadata.name);
+        index.expect("a machine")
     }
 
     pub fn existing(&self) -> impl Iterator<Item = usize> {
