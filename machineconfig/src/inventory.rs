@@ -20,7 +20,7 @@ const PATH_MAX: usize = 80;
 
 /// The digests of all settings and list items of a configuration. They are keyed with the cluster's
 /// machine token, so they cannot be used to test guesses of a secret.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Inventory {
     settings: BTreeMap<u64, Entry>,
     /// The digests of the tags of the Kubernetes images, by their places. They have no key.
@@ -41,6 +41,9 @@ pub struct Part {
     pub before: Option<u64>,
     /// Digest of the value after the change, or `None` if the change removes the part.
     pub after: Option<u64>,
+    /// Whether the change adds or removes the whole list item or named document that has the part.
+    /// Its place then depends on that item, so only `path` shows which list it is in.
+    pub is_item: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -50,6 +53,8 @@ struct Entry {
     /// Whether the entry stands alone. Other entries, such as a filled map, appear and disappear
     /// with their children, which does not count as a separate change.
     is_leaf: bool,
+    /// The place of the innermost list item or named document that has the entry.
+    item: Option<u64>,
 }
 
 impl Inventory {
@@ -75,9 +80,11 @@ impl Inventory {
             } else {
                 format!("{}: ", document.kind())
             };
+            let place = builder.digest(0, &identity);
             let top = Position {
-                place: builder.digest(0, &identity),
+                place,
                 path,
+                item: document.name().map(|_| place),
                 ty: document.kind_entry().map(|kind| &kind.ty),
             };
             builder.add(&top, &comparable_settings(document));
@@ -116,6 +123,9 @@ impl Inventory {
                     place: *place,
                     before,
                     after,
+                    is_item: entry.item.is_some_and(|item| {
+                        self.settings.contains_key(&item) != earlier.settings.contains_key(&item)
+                    }),
                 });
             }
         }
@@ -137,18 +147,21 @@ impl Part {
             place: digest(place).ok()?,
             before: value(before).ok()?,
             after: value(after).ok()?,
+            is_item: place.starts_with('+'),
         })
     }
 }
 
-/// Writes `PATH PLACE BEFORE>AFTER`. An absent value is empty.
+/// Writes `PATH PLACE BEFORE>AFTER`. An absent value is empty. The place of an item has a plus sign,
+/// which leaves its number the same.
 impl fmt::Display for Part {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let text = |value: Option<u64>| value.map_or_default(|digest| format!("{digest:x}"));
         write!(
             f,
-            "{} {:x} {}>{}",
+            "{} {}{:x} {}>{}",
             self.path,
+            if self.is_item { "+" } else { "" },
             self.place,
             text(self.before),
             text(self.after)
@@ -181,6 +194,8 @@ fn comparable_settings(document: &Document) -> Value {
 struct Position {
     place: u64,
     path: String,
+    /// The place of the innermost list item or named document around the value.
+    item: Option<u64>,
     /// `None` for an unknown setting.
     ty: Option<&'static Type>,
 }
@@ -210,6 +225,7 @@ impl InventoryBuilder {
                         } else {
                             at.path.clone()
                         },
+                        item: at.item,
                         ty: at.ty.and_then(|ty| ty.field(key)),
                     };
                     self.add(&below, field);
@@ -235,20 +251,24 @@ impl InventoryBuilder {
         for element in elements {
             let mut element = element.clone();
             element.sort_all_objects();
-            if let Some((_, key)) = keyed.and_then(|keyed| merge::keys(keyed, &element).next()) {
-                let inside = Position {
-                    place: self.place_of_item(at, &key),
-                    path: at.path.clone(),
-                    ty: at.ty.map(Type::item),
-                };
+            let key = keyed.and_then(|keyed| merge::keys(keyed, &element).next());
+            let text = match &key {
+                Some((_, key)) => key.clone(),
+                None => element.to_string(),
+            };
+            let place = self.place_of_item(at, &text);
+            let inside = Position {
+                place,
+                path: at.path.clone(),
+                item: Some(place),
+                ty: at.ty.map(Type::item),
+            };
+            if key.is_some() {
                 self.add(&inside, &element);
-                texts.push(key);
             } else {
-                let text = element.to_string();
-                let place = self.place_of_item(at, &text);
-                self.insert(at, place, "", true);
-                texts.push(text);
+                self.insert(&inside, place, "", true);
             }
+            texts.push(text);
         }
         // The place of the order depends on the sorted items. So the order counts as changed only
         // between two lists that have the same items.
@@ -273,6 +293,7 @@ impl InventoryBuilder {
             path: at.path.clone(),
             value: self.digest(place, value),
             is_leaf,
+            item: at.item,
         };
         self.entries.insert(place, entry);
     }
@@ -328,6 +349,30 @@ mod tests {
                 parts => panic!("{what}: {parts:?}"),
             });
             assert_eq!(one == other, is_same, "{what}");
+        }
+    }
+
+    #[test]
+    #[rustfmt::skip]
+    fn a_part_knows_whether_its_whole_item_comes_or_goes() {
+        let link = |fields| format!("network: {{interfaces: [{{interface: eth0, {fields}}}]}}");
+        for (before, after, want) in [
+            ("", "env: {A: b}", false),
+            ("", "kubelet: {extraConfig: {maxPods: 9}}", false),
+            ("", "kubelet: {extraConfig: {clusterDNS: [a]}}", true),
+            ("certSANs: [a]", "certSANs: [b]", true),
+            ("", &link("mtu: 9"), true),
+            (&link("mtu: 8"), &link("mtu: 9"), false),
+            (&link(""), &link("addresses: [10.0.0.1/8]"), true),
+            ("", "}\n---\n{apiVersion: v1alpha1, kind: EtcFileConfig, name: a, contents: b", true),
+            ("", "}\n---\n{apiVersion: v1alpha1, kind: SysctlConfig, params: {a: b}", false),
+        ] {
+            let parts = parts("t", before, after);
+            assert!(!parts.is_empty(), "{after}");
+            for part in parts {
+                assert_eq!(part.is_item, want, "{after}");
+                assert_eq!(Part::parse(&part.to_string()), Some(part));
+            }
         }
     }
 

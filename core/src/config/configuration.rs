@@ -49,7 +49,7 @@ pub struct Rendered {
     hash: String,
     concealed: Concealed,
     /// The inventory is built on first use, because most configurations are only compared as text.
-    inventory: Arc<OnceLock<Option<Inventory>>>,
+    inventory: Arc<OnceLock<Inventory>>,
 }
 
 impl Rendered {
@@ -93,8 +93,17 @@ impl Rendered {
     /// Returns the digest of the value that this configuration has at the place of `part`, or
     /// `None` if it has no value there.
     pub fn value(&self, part: &Part) -> Option<u64> {
-        let build = || Config::parse(&self.text).ok().as_ref().map(Inventory::of);
-        self.inventory.get_or_init(build).as_ref()?.value(part)
+        self.inventory().value(part)
+    }
+
+    /// Returns the parts in which this configuration differs from another one.
+    pub(crate) fn parts_since(&self, other: &Self) -> Vec<Part> {
+        self.inventory().since(other.inventory())
+    }
+
+    fn inventory(&self) -> &Inventory {
+        let build = || Config::parse(&self.text).map_or_default(|config| Inventory::of(&config));
+        self.inventory.get_or_init(build)
     }
 }
 
@@ -402,7 +411,7 @@ impl Objects {
             let inventory = Inventory::of(&config);
             parts = inventory.since(&Inventory::of(current));
             parts.extend(Part::of_tags(current, &config));
-            rendered.inventory = Arc::new(Some(inventory).into());
+            rendered.inventory = Arc::new(inventory.into());
         }
         let render_without = |patch: &TalosConfigPatch| {
             let mut others = self.clone();

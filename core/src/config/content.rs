@@ -27,6 +27,7 @@
 //! so a recorded tag gets a new value only from an update that changes it [unproven-tags-go-back].
 
 use super::configuration::{ConfigurationError, Objects, Rendered, Update, hash};
+use super::places::is_name_or_address;
 use super::sections;
 use crate::last_change::{Content, ID_LENGTH};
 use ichor_machineconfig::{Config, Part, Secrets, sample};
@@ -334,13 +335,19 @@ impl Content {
 
     /// Whether the first configuration of a new machine has any part of this change. A removal
     /// counts only if the new machine has the same role as the changed one, because a machine of
-    /// another role may never have had the setting.
+    /// another role may never have had the setting. Nor has it ever had the old name, address or
+    /// edited list item of that machine.
     pub(crate) fn is_partly_in_first_config(&self, first: &Rendered, has_same_role: bool) -> bool {
         let has_part = |part: &Part| {
-            first.value(part) == part.after && (part.after.is_some() || has_same_role)
+            let counts = match part.after {
+                // Every machine with a fixed name has the same value here.
+                Some(_) => part.path != "HostnameConfig: auto",
+                None => has_same_role && !is_name_or_address(part),
+            };
+            counts && first.value(part) == part.after
         };
         match self {
-            Self::Parts(parts) => parts.iter().any(has_part),
+            Self::Parts(_) => self.places().parts().iter().any(has_part),
             Self::Sections { .. } => has_same_role || self.is_fully_in(first),
         }
     }
@@ -410,12 +417,6 @@ impl Update {
     fn running_value(&self, part: &Part) -> Option<u64> {
         let changed = self.parts.iter().find(|new| new.place == part.place);
         changed.map_or_else(|| self.rendered.value(part), |new| new.before)
-    }
-
-    /// Returns a digest for each part of the update. A part has the same digest on every machine
-    /// that gets it.
-    pub(crate) fn part_digests(&self) -> impl Iterator<Item = u64> {
-        self.parts.iter().map(part_digest)
     }
 
     /// Returns a short ID of the change. Every machine that gets exactly this change has the same

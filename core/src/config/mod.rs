@@ -19,6 +19,7 @@ pub mod lifetime;
 pub mod links;
 mod lookup;
 pub mod patch_text;
+pub(crate) mod places;
 pub(crate) mod reach;
 mod reboot_cause;
 pub mod recipe;

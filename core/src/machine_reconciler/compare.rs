@@ -107,7 +107,7 @@ pub async fn add_upkeep<R: Reader>(
     facts.objects.edits_end_in = process
         .edits_end_in(cluster_of(&facts.machine), process.instant())
         .or(has_unreported_secret_edit.then_some(process.settings().watch));
-    others::refresh(process, facts);
+    others::refresh_with_renders(process, facts, cluster, &objects_in_statuses).await;
     let earlier = earlier_dry_run(facts, process.settings());
     if let Some(upkeep) = &mut facts.upkeep {
         upkeep.dry_run = earlier;

@@ -65,6 +65,8 @@ pub async fn facts<R: Reader>(
         if let Err(why) = process.register_schematic(&facts).await {
             facts.objects.first = FirstRender::Failed(why);
         }
+        let objects = process.objects_state(&cluster);
+        others::refresh_with_renders(process, &mut facts, &cluster, &objects).await;
     }
     if let Connection::Running(running) = &connection
         && needs_comparison(&facts, process.settings())

@@ -8,11 +8,15 @@ use super::memory::Ledger;
 use super::process::{Process, cluster_of};
 use super::reader::Reader;
 use super::turns::with_rollout;
-use crate::last_change::trial_record;
+use crate::config::places::place_digest;
+use crate::last_change::{Content, trial_record, unproven_content};
 use crate::machines::change::claims::claims;
 use crate::machines::change::gate::{concerns_others, is_unsettled, needs_claims};
-use crate::machines::{Facts, is_held_by_gate};
+use crate::machines::change::places::machines_to_render;
+use crate::machines::change::proofs::Proofs;
+use crate::machines::{Facts, Stored, is_held_by_gate};
 use ichor_crds::{TalosMachine, TalosMachineStatus};
+use ichor_machineconfig::Part;
 use kube::ResourceExt as _;
 use std::sync::Arc;
 
@@ -23,6 +27,30 @@ pub fn refresh(process: &impl Process, facts: &mut Facts) {
     process
         .memory()
         .with_ledger(&cluster, |ledger| refresh_from(ledger, process, facts));
+}
+
+/// Does the same for a machine that was just rendered, and also renders the other machines at whose places
+/// it would get a value. If such a render fails, the places of that machine stay held. `objects` identifies
+/// the current state of the cluster's objects.
+pub async fn refresh_with_renders<R: Reader>(
+    process: &R,
+    facts: &mut Facts,
+    cluster: &R::Cluster,
+    objects: &str,
+) {
+    process
+        .memory()
+        .with_ledger(cluster_of(&facts.machine), |ledger| {
+            ledger.proofs.note_objects(objects);
+        });
+    refresh(process, facts);
+    for name in machines_to_render(facts) {
+        if let Some(other) = process.machine(&name)
+            && let Some(render) = process.render_declared(cluster, &other).await
+        {
+            facts.others.renders.insert(name, render);
+        }
+    }
 }
 
 fn refresh_from(ledger: &Ledger, process: &impl Process, facts: &mut Facts) {
@@ -41,8 +69,29 @@ fn refresh_from(ledger: &Ledger, process: &impl Process, facts: &mut Facts) {
             .filter_map(|claim| claim.against(facts.machine.spec.role, &ledger.proofs))
             .collect();
     }
+    facts.others.reverted_places = reverted_places(&ledger.proofs, facts, &others);
     others.retain(|other| is_unsettled(other));
     facts.others.unsettled = others;
+}
+
+/// Returns the places at which a machine would return to a value that has worked on it. Such a revert
+/// needs a test like any other change if one of the `others` tests the same revert, or has failed with it.
+fn reverted_places(proofs: &Proofs, facts: &Facts, others: &[Stored]) -> Vec<u64> {
+    let is_in_doubt = |part: &Part| {
+        others.iter().any(|other| {
+            let places = unproven_content(other).map_or(Content::NOTHING, |it| it.places());
+            places.parts().iter().any(|theirs| {
+                place_digest(theirs) == place_digest(part) && proofs.is_revert(other, theirs)
+            })
+        })
+    };
+    facts
+        .update()
+        .into_iter()
+        .flat_map(|update| &update.parts)
+        .filter(|part| proofs.is_revert(&facts.machine, part) && !is_in_doubt(part))
+        .map(|part| part.place)
+        .collect()
 }
 
 /// Asks the gate for the last time. If it lets the update pass, other machines know the `record` from
@@ -59,7 +108,7 @@ pub fn claim(
             return false;
         }
         if let Some(update) = facts.update() {
-            ledger.proofs.note_update(update);
+            ledger.proofs.note_update(&facts.machine, update);
         }
         if let Some(record) = record {
             let recorded = TalosMachine {

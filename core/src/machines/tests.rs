@@ -22,6 +22,7 @@ mod messages;
 mod newer;
 mod order;
 mod parts;
+mod places;
 mod power;
 mod proofs;
 mod readiness_check;

@@ -88,6 +88,7 @@ fn migrate_stage(status: &mut TalosMachineStatus) {
             || reboot.change.is_some());
     status.staged.get_or_insert(Box::new(StagedRecord {
         config_hash,
+        running_hash: None,
         change: reboot.change.clone(),
         boot_id: reboot.boot_id.clone(),
         state: if is_answered {

@@ -13,6 +13,10 @@ pub struct StagedRecord {
     /// Hash of the staged configuration.
     #[schemars(length(max = 128))]
     pub config_hash: String,
+    /// Hash of the configuration that the machine ran when Ichor staged the change.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 128))]
+    pub running_hash: Option<String>,
     /// ID of the staged change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]

@@ -51,6 +51,7 @@ impl Part {
                     place: component.tag_place(),
                     before: value(before),
                     after: value(after),
+                    is_item: false,
                 })
             })
             .collect()

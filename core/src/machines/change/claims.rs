@@ -10,7 +10,7 @@ use super::proofs::Proofs;
 use super::text::try_again;
 use crate::MachineExt as _;
 use crate::common::time::elapsed;
-use crate::last_change::{ChangeState, LastChange};
+use crate::last_change::{ChangeState, Content, LastChange};
 use crate::machines::SETTLES_PER_TRIAL;
 use crate::talos::membership::{health, is_powered_off};
 use ichor_crds::{MachineRole, StagePurpose, TalosCluster, TalosMachine, Verdict};
@@ -84,6 +84,7 @@ impl PartClaim {
             machine: machine.name_any(),
             label: machine.label(),
             role: machine.spec.role,
+            places: change.content.places(),
             content: change.content,
             end,
             consent: try_again(machine),
@@ -95,10 +96,17 @@ impl PartClaim {
     /// part is left.
     pub fn against(&self, role: Option<MachineRole>, proofs: &Proofs) -> Option<Self> {
         let content = proofs.unproven(&proofs.unproven(&self.content, role), self.role);
+        let places = proofs.unproven_places(&proofs.unproven_places(&self.places, role), self.role);
         (!content.is_empty()).then(|| Self {
             content,
+            places,
             ..self.clone()
         })
+    }
+
+    /// Whether the pending change of another machine has a claimed part, or a value at a claimed place.
+    pub(crate) fn covers(&self, pending: &Content) -> bool {
+        self.content.overlaps(pending) || self.places.has_place_of(pending.places().parts())
     }
 
     /// Whether the claim ends without a person.

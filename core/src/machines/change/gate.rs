@@ -1,17 +1,20 @@
 //! The gate keeps a part of a change from all other machines while one machine claims it
-//! [one-test-at-a-time], and after it has failed [one-gate].
+//! [one-test-at-a-time], and after it has failed [one-gate]. So it does with other values at the same
+//! place.
 //!
 //! It guards only sending: updates in any mode, and first configurations. A staged part counts as
 //! running, so no boot needs a guard [send-with-reboot].
 
 use super::claims::{ClaimEnd, PartClaim, is_suspect};
 use super::defects::{Usability, usability};
+use super::places::NewValues;
 use super::stage::has_lost_stage;
 use super::text::{REVERT, describe, try_again};
 use super::tries::try_again_of_try;
 use super::verdict::{has_staged_edit, is_broken, judged_state};
 use crate::MachineExt as _;
 use crate::config::configuration::{Rendered, Update};
+use crate::config::places::is_name_or_address;
 use crate::earlier::change::{inherited_trial, may_have_inherited_change};
 use crate::last_change::{
     ChangeState, Content, Failure, LastChange, Release, failed_patches, has_failed_try, try_record,
@@ -23,16 +26,49 @@ use crate::talos::membership::{
     is_configured, is_healthy, is_powered_off, is_ready, is_running, is_silent,
 };
 use ichor_crds::conditions::machine as reason;
-use ichor_crds::{RiskyChange, StagePurpose, TalosMachine, Verdict};
+use ichor_crds::{MachineRole, RiskyChange, StagePurpose, TalosMachine, Verdict};
 use ichor_machineconfig::Effect;
+use kube::ResourceExt as _;
+
+/// What a machine would get.
+struct Shipment<'a> {
+    facts: &'a Facts,
+    form: Form<'a>,
+    new_values: NewValues<'a>,
+}
 
 /// How a machine would get a configuration.
-enum Shipment<'a> {
+#[derive(Clone, Copy)]
+enum Form<'a> {
     /// The update is applied, tried or staged. The string identifies the versions of the objects
     /// from which the update was rendered.
     Update(&'a Update, &'a str),
     /// The machine gets its first configuration.
     First(&'a Rendered),
+    /// The machine has this change on its disk, and gets it with any boot.
+    Stage(&'a Content),
+}
+
+impl Shipment<'_> {
+    /// Whether the machine would get a part of the change of a machine with this role.
+    fn has_part_of(&self, change: &Content, role: Option<MachineRole>) -> bool {
+        match self.form {
+            Form::Update(update, _) => change.is_newly_delivered_by(update),
+            Form::First(rendered) => {
+                change.is_partly_in_first_config(rendered, role == self.facts.machine.spec.role)
+            }
+            Form::Stage(staged) => change.overlaps(staged),
+        }
+    }
+
+    /// Whether the machine would get a claimed part, or a value at a claimed place.
+    fn is_covered_by(&self, claim: &PartClaim) -> bool {
+        self.has_part_of(&claim.content, claim.role)
+            || !self
+                .new_values
+                .arriving_at(&claim.places, &claim.machine, self.facts)
+                .is_empty()
+    }
 }
 
 /// Why a machine must not get a configuration.
@@ -74,9 +110,16 @@ pub(crate) fn update_hold(
 ) -> Option<Hold> {
     let upkeep = facts.upkeep.as_ref()?;
     let update = upkeep.update()?;
-    let shipment = Shipment::Update(update, &upkeep.objects);
-    let others = unsettled_others(facts).filter(|other| !is_excused(other, facts));
-    let hold = find_blocker(&facts.machine, &shipment, others)
+    let shipment = Shipment {
+        facts,
+        form: Form::Update(update, &upkeep.objects),
+        new_values: if restores_cluster {
+            NewValues::NONE
+        } else {
+            NewValues::of_update(facts, update)
+        },
+    };
+    let hold = find_blocker(&shipment, unexcused_others(facts))
         .map(|blocker| hold_for(blocker, settings))
         .or_else(|| {
             if restores_cluster || is_revert(facts, update) {
@@ -84,8 +127,7 @@ pub(crate) fn update_hold(
             }
             let needs_reboot = upkeep.effect() == Effect::Reboot;
             let has_part = |claim: &PartClaim| {
-                claim.content.is_newly_delivered_by(update)
-                    && waits_for(claim, needs_reboot, purpose)
+                waits_for(claim, needs_reboot, purpose) && shipment.is_covered_by(claim)
             };
             claim_hold(facts, has_part, settings)
         })?;
@@ -100,6 +142,16 @@ pub(crate) fn update_hold(
     // A repair by hand of another setting shows only when Talos restarts the failed controller.
     let may_work = was_healthy || usability(facts) == Usability::Undecided;
     (was_repaired || may_work || has_lost_stage(facts) || !is_broken(facts)).then_some(hold)
+}
+
+/// Whether a change that the machine has staged has since failed on another machine.
+pub(crate) fn has_failed_elsewhere(facts: &Facts, staged: &Content) -> bool {
+    let shipment = Shipment {
+        facts,
+        form: Form::Stage(staged),
+        new_values: NewValues::Parts(staged.parts().iter().collect()),
+    };
+    find_blocker(&shipment, unexcused_others(facts)).is_some()
 }
 
 /// Whether an update waits for a claim on one of its parts.
@@ -186,21 +238,18 @@ pub(crate) fn first_configuration_hold(facts: &Facts, settings: &Settings) -> Op
     let has_failed_here = judged_state(facts, settings).failure().is_some();
     let own = has_failed_here.then_some(&facts.machine);
     let rendered = facts.rendered()?;
-    let others = unsettled_others(facts).filter(|other| !is_excused(other, facts));
-    if let Some(blocker) = find_blocker(
-        &facts.machine,
-        &Shipment::First(rendered),
-        others.chain(own),
-    ) {
-        return Some(hold_for(blocker, settings));
-    }
-    let has_part = |claim: &PartClaim| {
-        let has_same_role = claim.role == facts.machine.spec.role;
-        claim
-            .content
-            .is_partly_in_first_config(rendered, has_same_role)
+    let shipment = Shipment {
+        facts,
+        form: Form::First(rendered),
+        new_values: NewValues::First(rendered),
     };
-    claim_hold(facts, has_part, settings)
+    find_blocker(&shipment, unexcused_others(facts).chain(own))
+        .map(|blocker| hold_for(blocker, settings))
+        .or_else(|| claim_hold(facts, |claim| shipment.is_covered_by(claim), settings))
+}
+
+fn unexcused_others(facts: &Facts) -> impl Iterator<Item = &TalosMachine> {
+    unsettled_others(facts).filter(|other| !is_excused(other, facts))
 }
 
 /// Whether a person has accepted that the failure of another machine holds nothing, although the state
@@ -238,7 +287,6 @@ fn cannot_try_again(other: &TalosMachine, facts: &Facts) -> bool {
 /// Returns why one of the `others` forbids this shipment. If several do, the first by name is
 /// reported, so that the message is the same in every reconcile.
 fn find_blocker<'a>(
-    machine: &TalosMachine,
     shipment: &Shipment<'_>,
     others: impl IntoIterator<Item = &'a TalosMachine>,
 ) -> Option<Blocker> {
@@ -248,18 +296,14 @@ fn find_blocker<'a>(
         .collect();
     others.sort_by_key(|other| &other.metadata.name);
     others.into_iter().find_map(|other| {
-        unconfirmed_try_blocker(machine, shipment, other)
-            .or_else(|| failed_change_blocker(machine, shipment, other))
+        unconfirmed_try_blocker(shipment, other)
+            .or_else(|| failed_change_blocker(shipment, other))
             .or_else(|| inherited_trial_blocker(shipment, other))
     })
 }
 
-/// Blocks a shipment that has any part of the change that has failed on `other`.
-fn failed_change_blocker(
-    machine: &TalosMachine,
-    shipment: &Shipment<'_>,
-    other: &TalosMachine,
-) -> Option<Blocker> {
+/// Blocks a shipment that has any part of the change that has failed on `other`, or a value at its place.
+fn failed_change_blocker(shipment: &Shipment<'_>, other: &TalosMachine) -> Option<Blocker> {
     let last = LastChange::of(other);
     let failed = last.unproven()?.content.clone();
     let outcome = match last.state().failure() {
@@ -276,21 +320,20 @@ fn failed_change_blocker(
         }
         None => return None,
     };
-    let would_get = match shipment {
-        Shipment::Update(update, _) => failed.is_newly_delivered_by(update),
-        Shipment::First(rendered) => {
-            failed.is_partly_in_first_config(rendered, machine.spec.role == other.spec.role)
-        }
-    };
     // The message names only the parts that the objects still have.
-    let rest = match shipment {
-        Shipment::Update(update, _) if failed.is_partly_in(&update.rendered) => {
-            failed.parts_still_in(&update.rendered)
+    let rest = if shipment.has_part_of(&failed, other.spec.role) {
+        match shipment.form {
+            Form::Update(update, _) if failed.is_partly_in(&update.rendered) => {
+                failed.parts_still_in(&update.rendered)
+            }
+            Form::Update(..) | Form::First(_) | Form::Stage(_) => failed,
         }
-        Shipment::Update(..) | Shipment::First(_) => failed,
+    } else {
+        let new_values = &shipment.new_values;
+        new_values.arriving_at(&failed.places(), &other.name_any(), shipment.facts)
     };
     let patches = failed_patches(other);
-    would_get.then(|| Blocker {
+    (!rest.is_empty()).then(|| Blocker {
         reason: reason::CLUSTER_TRANSITIONING,
         cause: format!(
             "{} has failed on machine {}, {outcome}",
@@ -305,12 +348,8 @@ fn failed_change_blocker(
 ///
 /// A failed try holds every change of the network, because addresses and links differ between
 /// machines, so that their parts cannot be compared. A first configuration cannot be sent in try
-/// mode, so it also waits for a try that is still open.
-fn unconfirmed_try_blocker(
-    machine: &TalosMachine,
-    shipment: &Shipment<'_>,
-    other: &TalosMachine,
-) -> Option<Blocker> {
+/// mode, so it also waits for a try that is still open, but not for a failed address.
+fn unconfirmed_try_blocker(shipment: &Shipment<'_>, other: &TalosMachine) -> Option<Blocker> {
     // A responding machine removes `status.networkTry` in its own reconcile. A silent machine keeps
     // that field, so the field is ignored here once the change is released. A machine that was
     // powered off with a later staged change gets no verdict, which could be released.
@@ -320,19 +359,19 @@ fn unconfirmed_try_blocker(
     if is_released || try_record(other).is_none() {
         return None;
     }
-    let reason = match shipment {
+    let reason = match shipment.form {
         // A machine whose own try has failed is not held. Otherwise, two machines of one batch
         // would wait for each other.
-        Shipment::Update(update, _)
+        Form::Update(update, _)
             if update.risks.network.is_some()
                 && has_failed_try(other)
-                && !has_failed_try(machine)
+                && !has_failed_try(&shipment.facts.machine)
                 && ChangeState::of(other) != ChangeState::Released(Release::Accepted) =>
         {
             reason::NETWORK_TRY_FAILED
         }
-        Shipment::First(_) => reason::CLUSTER_TRANSITIONING,
-        Shipment::Update(..) => return None,
+        Form::First(_) if !has_only_failed_address(other) => reason::CLUSTER_TRANSITIONING,
+        Form::Update(..) | Form::First(_) | Form::Stage(_) => return None,
     };
     let consent = if has_failed_try(other) && is_silent(other) {
         // The try of a revert has no recorded change, so its consent names the try itself.
@@ -351,11 +390,19 @@ fn unconfirmed_try_blocker(
     })
 }
 
+/// Whether the failed try of a machine has changed nothing but its own addresses or its name.
+fn has_only_failed_address(machine: &TalosMachine) -> bool {
+    let change = unproven_content(machine).unwrap_or(Content::NOTHING);
+    has_failed_try(machine)
+        && !change.parts().is_empty()
+        && change.parts().iter().all(is_name_or_address)
+}
+
 /// Blocks an update whose inherited trial has failed on `other`. Such a trial has
 /// no parts, so only an update with exactly the same ID is held.
 fn inherited_trial_blocker(shipment: &Shipment<'_>, other: &TalosMachine) -> Option<Blocker> {
-    let (Shipment::Update(update, objects), Some(recorded)) =
-        (shipment, failed_inherited_trial(other))
+    let (Form::Update(update, objects), Some(recorded)) =
+        (shipment.form, failed_inherited_trial(other))
     else {
         return None;
     };

@@ -6,7 +6,8 @@
 //! in `blame`. `record` and `verdict` call them with the facts of a reconcile.
 //!
 //! - `gate` keeps a part from all other machines while one machine has a claim on it (`claims`), unless
-//!   it is proven (`proofs`), and after it has failed.
+//!   it is proven (`proofs`), and after it has failed. `places` extends that to other values at the
+//!   same place.
 //! - `defects` finds what a change has broken on a machine that Talos still reports as ready.
 //! - `commit` waits for the rest of the objects, and `acceptance` for a person's consent.
 //! - `tries`, `reboot` and `stage` follow a configuration in try mode, one that waits for a reboot, and
@@ -21,6 +22,7 @@ pub(super) mod defects;
 pub mod gate;
 pub(super) mod judge;
 mod observation;
+pub mod places;
 pub mod proofs;
 pub(super) mod reboot;
 pub(super) mod record;

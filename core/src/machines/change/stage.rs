@@ -49,8 +49,14 @@ pub(crate) fn note_stage(
     purpose: StagePurpose,
     state: StageState,
 ) {
+    // This also runs in every reconcile of a saved stage, during which a person may try something.
+    let running_hash = match saved_stage(facts) {
+        Some(saved) if saved.config_hash == update.rendered.hash() => saved.running_hash.clone(),
+        Some(_) | None => running_hash(facts).map(str::to_owned),
+    };
     status.staged = Some(Box::new(StagedRecord {
         config_hash: update.rendered.hash().to_owned(),
+        running_hash,
         change: Some(update.id()),
         boot_id: Contact::of(facts).boot_id().map(str::to_owned),
         state,

@@ -14,6 +14,8 @@ pub struct PartClaim {
     pub role: Option<MachineRole>,
     /// The recorded parts of the change.
     pub content: Content,
+    /// The parts at whose places no other machine gets a value of its own.
+    pub places: Content,
     /// What ends the claim.
     pub end: ClaimEnd,
     /// The entry for `spec.accept` that ends the claim at once.

@@ -11,6 +11,7 @@ use crate::talos::controllers::Subnets;
 use crate::talos::volumes::Volumes;
 use ichor_crds::DeliveryRequest;
 use k8s_openapi::jiff::Timestamp;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
@@ -69,6 +70,11 @@ pub struct Others {
     pub unsettled: Vec<Stored>,
     /// The unproven parts that other machines of the cluster have staged or test.
     pub claims: Vec<PartClaim>,
+    /// What the objects declare for some of these machines, by name. It shows whether a part still
+    /// holds its place.
+    pub renders: BTreeMap<String, Rendered>,
+    /// The places at which the update of this machine returns to a value that has worked on it.
+    pub reverted_places: Vec<u64>,
 }
 
 impl Others {

@@ -187,11 +187,13 @@ fn try_again_ends_a_claim_without_a_verdict() {
 
 /// Returns the claim of the worker `node-2` on a patch.
 pub(super) fn claim_on(patch: &str, end: ClaimEnd) -> PartClaim {
+    let content = unproven_content(&changed(patch)).expect("a record");
     PartClaim {
         machine: uuid(2),
         label: "node-2".to_owned(),
         role: Some(MachineRole::Worker),
-        content: unproven_content(&changed(patch)).expect("a record"),
+        places: content.places(),
+        content,
         end,
         consent: None,
     }

@@ -171,8 +171,24 @@ fn an_old_stage_counts_as_saved_only_if_talos_has_responded() {
 #[test]
 fn a_stage_of_release_0_11_0_claims_nothing_and_is_withdrawn() {
     assert_eq!(ClaimEnd::of(&with_stage()), None);
-    let rows: [(&str, Change, bool); 4] = [
+    let rows: [(&str, Change, bool); 6] = [
         ("at rest", |_| (), false),
+        (
+            "failed in a pause",
+            |it| {
+                spec(it).paused = Some(true);
+                super::staged::fail_elsewhere(it);
+            },
+            false,
+        ),
+        (
+            "deleted in a pause",
+            |it| {
+                *it = member(with_stage(), "", "");
+                spec(it).paused = Some(true);
+            },
+            false,
+        ),
         ("a pause", |it| spec(it).paused = Some(true), true),
         ("silent", |it| *it = silent(with_stage(), None), true),
         (

@@ -18,7 +18,7 @@ pub(super) fn judged(mut facts: Facts) -> TalosMachine {
     facts.machine
 }
 
-fn render(patch: &str) -> Rendered {
+pub(super) fn render(patch: &str) -> Rendered {
     objects(&joined("worker"), patch)
         .render_first(&secrets())
         .expect("a render")
@@ -47,6 +47,7 @@ pub(super) fn lost(patch: &str) -> TalosMachine {
 pub(super) fn is_held(failed: &TalosMachine, runs: &str, wanted: &str) -> bool {
     let mut facts = member(joined("worker"), runs, wanted);
     facts.others.unsettled = vec![stored(failed.clone())];
+    facts.others.renders = [(uuid(1), render(wanted))].into();
     facts.others.claims = claims([failed], &cluster(), facts.now, SETTINGS.claim_limits());
     outcome(&at_delivery(&facts)).1 == reason::CLUSTER_TRANSITIONING
 }
@@ -61,13 +62,6 @@ fn a_machine_is_held_if_it_would_newly_get_any_part() {
             SYSCTL,
             "",
             OTHER_SYSCTL,
-            false,
-        ),
-        (
-            "another value",
-            SYSCTL,
-            "",
-            &SYSCTL.replace('1', "2"),
             false,
         ),
         ("it has the part already", SYSCTL, SYSCTL, &both, false),

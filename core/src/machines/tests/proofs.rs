@@ -68,15 +68,34 @@ fn a_proof_is_for_a_part_and_not_for_a_change() {
 fn a_failure_and_another_value_end_a_proof() {
     let mut failed = proven(SYSCTL, ControlPlane);
     failed.note_reading(&sick(changed(SYSCTL), SYSCTL, SYSCTL), &SETTINGS);
-    assert_eq!(failed, Proofs::default());
+    let is_proven =
+        |proofs: &Proofs, role| proofs.unproven(&content(SYSCTL), Some(role)).is_empty();
+    assert!(!is_proven(&failed, ControlPlane));
     for (runs, wanted, stays) in [
         ("", SYSCTL, true),
         (SYSCTL, "", false),
         (SYSCTL, &SYSCTL.replace('1', "2"), false),
     ] {
         let mut proofs = proven(SYSCTL, Worker);
-        proofs.note_update(&update(&joined("worker"), runs, wanted));
-        assert_eq!(proofs != Proofs::default(), stays, "{runs} {wanted}");
+        proofs.note_update(&joined("worker"), &update(&joined("worker"), runs, wanted));
+        assert_eq!(is_proven(&proofs, Worker), stays, "{runs} {wanted}");
+    }
+}
+
+#[test]
+fn a_machine_may_return_to_a_value_with_which_it_has_worked() {
+    let other = SYSCTL.replace('1', "2");
+    let healthy = judged(member(joined("worker"), SYSCTL, SYSCTL));
+    let broken = judged(sick(changed(SYSCTL), SYSCTL, SYSCTL));
+    for (machine, want) in [(healthy, true), (broken, false)] {
+        let mut proofs = Proofs::default();
+        proofs.note_update(&machine, &update(&machine, SYSCTL, &other));
+        let is_revert =
+            |machine, wanted| proofs.is_revert(machine, &update(machine, &other, wanted).parts[0]);
+        assert_eq!(is_revert(&machine, SYSCTL), want);
+        assert!(!is_revert(&machine, ""));
+        let second = super::machine(2, "worker");
+        assert!(!is_revert(&second, SYSCTL));
     }
 }
 

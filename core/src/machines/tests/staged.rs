@@ -186,6 +186,42 @@ fn a_stage_is_withdrawn_when_it_has_lost_its_reason() {
 
 #[test]
 #[rustfmt::skip]
+fn a_pause_keeps_only_a_good_stage_and_what_a_person_has_made() {
+    fn try_by_hand(facts: &mut Facts) {
+        running(facts).configuration.get_or_insert_default().hash = "by hand".to_owned();
+    }
+    fn forget_running_hash(facts: &mut Facts) {
+        facts.machine.status.get_or_insert_default().staged.as_mut().expect("a stage").running_hash = None;
+    }
+    let beside = format!("{ENV}\n---\n{SYSCTL}");
+    let edited = "machine: {env: {OTHER: value}}";
+    let rows: [(&str, &str, Change, &str); 13] = [
+        ("a good stage", ENV, |_| (), "report"),
+        ("no longer accepted", ENV, |it| spec(it).accept.clear(), "report"),
+        ("another edit waits", &beside, |_| (), "report"),
+        ("failed", ENV, fail_elsewhere, "withdraw"),
+        ("failed beside another edit", &beside, fail_elsewhere, "withdraw"),
+        ("deleted", "", |_| (), "withdraw"),
+        ("edited", edited, |_| (), "withdraw"),
+        ("half of a commit", "", |it| it.objects.edits_end_in = Some(SETTINGS.watch), "report"),
+        ("a try by hand", "", try_by_hand, "report"),
+        ("no pause ends a try", ENV, |it| { fail_elsewhere(it); try_by_hand(it); it.ages.foreign_try = SETTINGS.overdue; }, "report"),
+        ("the stage of a person", "", |it| upkeep(it).staged = Some("by hand".to_owned()), "report"),
+        ("an old record", ENV, |it| { fail_elsewhere(it); forget_running_hash(it); }, "withdraw"),
+        ("a repair", "", |it| *it = sick(reconciled(&broken()), SYSCTL, ""), "report"),
+    ];
+    for (what, wanted, change, want) in rows {
+        for pause in [|it: &mut Facts| spec(it).paused = Some(true), |it: &mut Facts| it.machine.spec.paused = Some(true)] {
+            let mut facts = accepted_stage(wanted);
+            change(&mut facts);
+            pause(&mut facts);
+            assert_eq!(outcome(&facts).0, want, "{what}");
+        }
+    }
+}
+
+#[test]
+#[rustfmt::skip]
 fn a_stage_is_claimed_until_its_withdrawal_is_confirmed_and_its_change_is_not_undone() {
     let mut facts = member(changed(ENV), "", ENV);
     let Plan::Withdraw(plan) = plan(&facts) else {

@@ -399,6 +399,7 @@ fn a_failed_tag_reaches_no_other_machine() {
     ] {
         let mut facts = member(joined("worker"), "", wanted);
         facts.others.unsettled = vec![stored(host.machine.clone())];
+        facts.others.renders = [(uuid(1), super::gate::render(wanted))].into();
         let reason = outcome(&facts).1;
         assert_eq!(reason == reason::CLUSTER_TRANSITIONING, is_held, "{wanted}");
     }

@@ -6,6 +6,7 @@ use super::rules::needs_repair;
 use crate::MachineExt as _;
 use crate::common::text::host_of;
 use crate::config::configuration::Update;
+use crate::config::places::place_change_digest;
 use crate::last_change::{ChangeState, Failure, unproven_content};
 use crate::machines::change::verdict::is_silent_or_unhealthy;
 use crate::machines::health::restarts::keeps_restarting;
@@ -15,7 +16,7 @@ use crate::talos::readyz::Answer;
 use kube::ResourceExt as _;
 use std::net::IpAddr;
 
-/// Maximum number of part digests in a turn. The limit saves memory, because thousands of machines
+/// Maximum number of places in a turn. The limit saves memory, because thousands of machines
 /// may be waiting at once.
 const MARKS_MAX: usize = 32;
 
@@ -55,7 +56,12 @@ pub(super) fn turn(facts: &Facts, update: &Update, settings: &Settings) -> Turn 
         was_ready: seen.is_some_and(|seen| seen.health.is_good()),
         endpoint_worked: endpoint.is_some_and(|probe| probe.answer == Answer::Ready),
         change: update.id(),
-        marks: update.part_digests().take(MARKS_MAX).collect(),
+        marks: update
+            .parts
+            .iter()
+            .take(MARKS_MAX)
+            .map(place_change_digest)
+            .collect(),
         rank: rank(facts, update),
         alone: facts.machine.is_control_plane(),
         // A repair does not wait for other machines. Working etcd members must still change one at
@@ -83,13 +89,14 @@ fn follows_failure(facts: &Facts, update: &Update) -> bool {
 /// Ranks the machine by the harm that a bad change would do there.
 fn rank(facts: &Facts, update: &Update) -> Rank {
     let is_restored = is_restored_control_plane(facts, update);
+    // A new value at the place of another machine's part may have the same mistake.
     let mut unproven = facts
         .others
         .unsettled
         .iter()
-        .map(|other| other.object())
-        .chain((!is_restored).then_some(&facts.machine))
-        .filter_map(unproven_content);
+        .filter_map(|other| unproven_content(other))
+        .filter(|change| !change.running_before(update).is_empty() || change.parts().is_empty())
+        .chain(unproven_content(&facts.machine).filter(|_| !is_restored));
     let is_correction = update.differences.is_empty()
         || (ChangeState::of(&facts.machine).is_judged() && !is_restored)
         || unproven.any(|change| {

@@ -3,13 +3,16 @@
 
 use crate::config::configuration::Update;
 use crate::earlier::change::parts_of_inherited_id;
-use crate::last_change::{ChangeState, ID_LENGTH, reboot_record, staged_record, unproven_content};
+use crate::last_change::{
+    ChangeState, Content, ID_LENGTH, reboot_record, staged_record, unproven_content,
+};
+use crate::machines::change::gate::has_failed_elsewhere;
 use crate::machines::change::reboot::{
     delivery_response, is_delivery_open, is_reboot_recorded, is_rebooting, pending_id,
     was_requested,
 };
 use crate::machines::change::record::record_withdrawal;
-use crate::machines::change::stage::{has_lost_stage, saved_stage};
+use crate::machines::change::stage::{has_lost_stage, next_hash, saved_stage};
 use crate::machines::change::tries::running_hash;
 use crate::machines::change::verdict::{has_stayed_healthy, is_broken};
 use crate::machines::hold::{Hold, Outlook};
@@ -91,11 +94,55 @@ pub(super) fn must_withdraw(
     let stage = facts.running().and_then(|seen| seen.stage.as_deref());
     let may_send = facts.upkeep.is_some()
         && matches!(stage, Some("running" | "booting"))
-        && facts.paused().is_none()
         && !facts.requests.holds_configurations
         && !is_stopping
         && !is_in_try;
-    may_send && !has_reason(facts, staged, hold, settings)
+    may_send
+        && !has_reason(facts, staged, hold, settings)
+        && (facts.paused().is_none() || must_withdraw_in_pause(facts, staged))
+}
+
+/// Whether a stage must go although its machine is paused. People pause in order to use talosctl, so
+/// Ichor must be sure that it replaces only its own stage, and makes no try permanent.
+fn must_withdraw_in_pause(facts: &Facts, staged: &StagedRecord) -> bool {
+    let is_own = next_hash(facts) == Some(&staged.config_hash);
+    is_own && runs_as_when_staged(facts, staged) && is_failed_or_undeclared(facts, staged)
+}
+
+fn runs_as_when_staged(facts: &Facts, staged: &StagedRecord) -> bool {
+    let Some(running) = running_hash(facts) else {
+        return false;
+    };
+    match &staged.running_hash {
+        Some(recorded) => recorded == running,
+        // The record is from before an upgrade of Ichor.
+        None => {
+            facts.machine.applied_hash() == Some(running)
+                || facts
+                    .update()
+                    .is_some_and(|update| update.differences.is_empty() || has_id(staged, update))
+        }
+    }
+}
+
+fn is_failed_or_undeclared(facts: &Facts, staged: &StagedRecord) -> bool {
+    let recorded = unproven_content(&facts.machine)
+        .filter(|_| ChangeState::of(&facts.machine) == ChangeState::Staged);
+    // Half of a commit may have another render.
+    let update = facts
+        .update()
+        .filter(|_| facts.objects.edits_end_in.is_none());
+    match (update, recorded) {
+        (Some(update), _) if update.rendered.hash() == staged.config_hash => {
+            has_failed_elsewhere(facts, &Content::NOTHING.followed_by(update))
+        }
+        (Some(_), None) => true,
+        (Some(update), Some(change)) => {
+            !change.is_fully_in(&update.rendered) || has_failed_elsewhere(facts, &change)
+        }
+        (None, Some(change)) => has_failed_elsewhere(facts, &change),
+        (None, None) => false,
+    }
 }
 
 /// Whether a stage stays although this reconcile does not send it.
@@ -142,17 +189,23 @@ pub fn may_be_in_foreign_try(facts: &Facts) -> bool {
     let (Some(staged), Some(update)) = (staged_record(&facts.machine), facts.update()) else {
         return false;
     };
-    let Some(id) = staged.change.as_ref().filter(|id| id.len() == ID_LENGTH) else {
-        return false;
-    };
-    let current_ids = [
+    staged
+        .change
+        .as_ref()
+        .is_some_and(|id| id.len() == ID_LENGTH)
+        && staged.config_hash == update.rendered.hash()
+        && !has_lost_stage(facts)
+        && !has_id(staged, update)
+        && running_hash(facts) != facts.machine.applied_hash()
+}
+
+/// Whether a stage has the ID of an update, which shows that the machine still lacks the same parts.
+fn has_id(staged: &StagedRecord, update: &Update) -> bool {
+    let ids = [
         update.id(),
         update.id_of(parts_of_inherited_id(&update.parts)),
     ];
-    staged.config_hash == update.rendered.hash()
-        && !has_lost_stage(facts)
-        && !current_ids.contains(id)
-        && running_hash(facts) != facts.machine.applied_hash()
+    staged.change.as_ref().is_some_and(|id| ids.contains(id))
 }
 
 /// Plans a withdrawal. `report` is that of a machine that gets no call.

@@ -12,7 +12,7 @@ use ichor_crds::TalosMachine;
 /// Returns the machine that a rolling reboot moves to its start. `selected` has the usual order.
 ///
 /// That is a broken machine whose correction the others wait for. Otherwise, it is the first suitable worker
-/// whose change overlaps that of the first control plane.
+/// whose change is like that of the first control plane.
 pub fn select<'a>(
     selected: &[&'a TalosMachine],
     own_node: Option<&str>,
@@ -25,7 +25,7 @@ pub fn select<'a>(
     let change = new_pending_change(control_plane)?;
     selected.iter().copied().find(|worker| {
         is_candidate(worker, own_node)
-            && new_pending_change(worker).is_some_and(|pending| pending.overlaps(&change))
+            && new_pending_change(worker).is_some_and(|pending| change.is_like(&pending))
     })
 }
 

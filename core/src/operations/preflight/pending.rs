@@ -45,7 +45,7 @@ pub(super) fn claimed_changes(facts: &Facts<'_>, readings: &Readings) -> Vec<Fin
             .iter()
             .filter(|claim| claim.ends_by_itself() && claim.machine != machine.name_any())
             .filter_map(|claim| claim.against(machine.spec.role, &readings.proofs))
-            .filter(|claim| claim.content.overlaps(&pending))
+            .filter(|claim| claim.covers(&pending))
             .min_by(|one, other| one.machine.cmp(&other.machine))?
             .describe();
         let finding = Finding::warning(format!("the reboot waits, because {cause}"));
@@ -99,7 +99,7 @@ pub(super) fn control_plane_first(facts: &Facts<'_>, readings: &Readings) -> Vec
         .machines
         .iter()
         .filter(|machine| !machine.is_control_plane() && is_healthy(machine))
-        .filter(|worker| deliverable_change(worker).is_some_and(|its| its.overlaps(&unproven)))
+        .filter(|worker| deliverable_change(worker).is_some_and(|its| unproven.is_like(&its)))
         .min_by_key(|worker| worker.label());
     by_machine(worker.map(|worker| {
         let text = format!(

@@ -8,7 +8,7 @@ use crate::common::accessors::waiting_reason;
 use crate::common::time::elapsed;
 use crate::earlier::change::may_have_inherited_change;
 use crate::last_change::{
-    ChangeState, Content, Release, deliverable_change, pending_change_id, unproven_content,
+    ChangeState, LastChange, Release, deliverable_change, pending_change_id, reboot_record,
 };
 use crate::machines::change::claims::is_failing_after_boot;
 use crate::operations::kinds::{MACHINES_MAX, canary, one_at_a_time};
@@ -151,11 +151,7 @@ fn may_go_on_without(
         ChangeState::Released(Release::Accepted) => true,
         // The status of another machine may not show yet that the gate holds its change.
         ChangeState::Failed(_) => {
-            let failed = unproven_content(machine).unwrap_or(Content::NOTHING);
-            others.any(|other| {
-                due_reboot(cluster, other).is_some()
-                    && deliverable_change(other).is_some_and(|change| !change.overlaps(&failed))
-            })
+            others.any(|other| due_reboot(cluster, other).is_some() && !may_be_held(other, machine))
         }
         // The machine has returned and staged another change, but is not due. That lasts if it is
         // powered off, or if it waits for a stopped control plane that needs a reboot to recover.
@@ -308,4 +304,18 @@ fn pending_entry(machine: &TalosMachine, batch: Option<i32>) -> MachineOperation
         change: pending_change_id(machine).cloned(),
         ..MachineOperationStatus::default()
     }
+}
+
+/// Whether the gate may hold the pending change of a machine because of a failed one. A value at the same
+/// place counts only if it was pending before that change was sent, because a later one may be a correction.
+fn may_be_held(machine: &TalosMachine, failed: &TalosMachine) -> bool {
+    let Some(pending) = deliverable_change(machine) else {
+        return true;
+    };
+    let Some(change) = LastChange::of(failed).record.change else {
+        return false;
+    };
+    let pending_since = reboot_record(machine).and_then(|record| record.pending_since.as_ref());
+    let is_older = pending_since.map(|time| time.0) <= change.recorded_at;
+    change.content.overlaps(&pending) || (is_older && change.content.is_like(&pending))
 }

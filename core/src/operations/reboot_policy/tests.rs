@@ -195,6 +195,7 @@ impl Site {
                 continue;
             };
             status.staged = Some(Box::new(StagedRecord {
+                running_hash: None,
                 config_hash: pending.config_hash.clone().expect("a hash"),
                 change: pending.change.clone(),
                 boot_id: status.boot_id.clone(),

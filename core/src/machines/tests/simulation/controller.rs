@@ -289,7 +289,9 @@ impl Reader for Controller<'_, '_> {
     ) -> Result<Compared, Unread> {
         let world = self.read_talos("compare", *connection).await?;
         let machine = &world.machines[self.index];
-        let update = world.wanted(self.index).update(machine.target, machine.runs);
+        let update = world
+            .wanted(self.index)
+            .update(machine.target, machine.runs);
         Ok(Compared {
             comparison: Comparison::Update(Box::new(update)),
             objects: Some(world.edits.to_string()),

@@ -223,7 +223,12 @@ impl World {
     fn correct_one(&mut self, index: usize) -> bool {
         let wanted = self.wanted(index);
         let machine = &mut self.machines[index];
-        let own = [Setting::Sysctl, Setting::Env, Setting::Name, Setting::Kubelet];
+        let own = [
+            Setting::Sysctl,
+            Setting::Env,
+            Setting::Name,
+            Setting::Kubelet,
+        ];
         let parts = own.map(|setting| (setting as usize, wanted.0[setting as usize]));
         let before = machine.corrected.len();
         for part in parts {

@@ -2,7 +2,7 @@
 //!
 //! `world` has the machines, and `events` what people do to them. `schedule` runs the real reconcilers of machines
 //! and operations on it. `spread`, `order` and `recovery` have the requirements. `ICHOR_SEEDS=0..10000` selects other schedules
-//! than the usual ones, and `ICHOR_DIGESTS` names a file for the digest of each one. `deliveries`, `regressions` and `overlaps` have explicit scenarios.
+//! than the usual ones, and `ICHOR_DIGESTS` names a file for the digest of each one. `deliveries`, `own_values`, `regressions` and `overlaps` have explicit scenarios.
 
 mod api_server;
 mod calls;
@@ -13,6 +13,7 @@ mod executor;
 mod operations;
 mod order;
 mod overlaps;
+mod own_values;
 mod patches;
 mod recovery;
 mod regressions;
@@ -216,15 +217,30 @@ fn play_in(mut world: World) -> String {
 #[test]
 fn without_the_gate_each_check_of_safety_fails() {
     let cases: [(&str, &[Event]); 4] = [
-        ("a second machine", &[Event::Edit(Setting::Sysctl, Value::Kills)]),
-        ("a second machine", &[Event::Edit(Setting::Needed, Value::Sickens)]),
+        (
+            "a second machine",
+            &[Event::Edit(Setting::Sysctl, Value::Kills)],
+        ),
+        (
+            "a second machine",
+            &[Event::Edit(Setting::Needed, Value::Sickens)],
+        ),
         (
             "after a repair by hand",
-            &[Event::Edit(Setting::Env, Value::Sickens), Event::Deliver(3), Event::Repair, Event::Deliver(4)],
+            &[
+                Event::Edit(Setting::Env, Value::Sickens),
+                Event::Deliver(3),
+                Event::Repair,
+                Event::Deliver(4),
+            ],
         ),
         (
             "on its disk",
-            &[Event::Edit(Setting::Env, Value::Kills), Event::Stage, Event::Reboot(3)],
+            &[
+                Event::Edit(Setting::Env, Value::Kills),
+                Event::Stage,
+                Event::Reboot(3),
+            ],
         ),
     ];
     for (fault, events) in cases {
@@ -241,7 +257,10 @@ fn without_the_gate_each_check_of_safety_fails() {
             play(true);
             let panic = std::panic::catch_unwind(|| play(false)).expect_err(fault);
             let broken = broken_requirement(&*panic);
-            assert!(broken.starts_with(spread::UNSAFE) && broken.contains(fault), "{broken}");
+            assert!(
+                broken.starts_with(spread::UNSAFE) && broken.contains(fault),
+                "{broken}"
+            );
         }
     }
 }

@@ -33,9 +33,14 @@ impl World {
             return;
         }
         for part in sent.parts_since(runs).filter(|part| is_bad(*part, sent)) {
+            let machine = &self.machines[index];
             let others = self.existing().filter(|other| *other != index);
             for other in others.map(|other| &self.machines[other]) {
-                if other.corrected.contains(&part) {
+                // A machine of another role may never have had what the other one has lost.
+                let is_removal_for_other_role = part.0 == Setting::Needed as usize
+                    && !machine.is_installed
+                    && machine.target.role != other.target.role;
+                if other.corrected.contains(&part) || is_removal_for_other_role {
                     continue;
                 }
                 let text = format!("{UNSAFE}: a second machine is exposed to {part:?}");
@@ -82,8 +87,15 @@ impl World {
     /// Forgets the exposures of the machine whose attempt an entry `tryAgain` names.
     pub fn allow_next_exposure(&mut self, entry: &Acceptance) {
         for machine in &mut self.machines {
-            let attempts = [try_again(&machine.object), try_again_of_try(&machine.object)];
-            if attempts.iter().flatten().any(|it| it.acceptance() == *entry) {
+            let attempts = [
+                try_again(&machine.object),
+                try_again_of_try(&machine.object),
+            ];
+            if attempts
+                .iter()
+                .flatten()
+                .any(|it| it.acceptance() == *entry)
+            {
                 machine.exposed_to.clear();
                 machine.repaired_from.clear();
                 machine.staged_by_consent.clear();

@@ -21,8 +21,8 @@ pub struct Turn {
     pub endpoint_worked: bool,
     /// The ID of the change.
     pub change: String,
-    /// The digests of the first parts of the change. They show whether two machines get the same
-    /// part.
+    /// The digests of the first places of the change. They show whether two machines get the same
+    /// part, or each its own value for it.
     pub marks: Box<[u64]>,
     /// Which other machines get the change first.
     pub rank: Rank,

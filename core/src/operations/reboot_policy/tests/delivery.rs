@@ -228,6 +228,7 @@ fn a_batch_that_shares_an_unproven_part_begins_with_one_machine() {
                 place,
                 before: None,
                 after: Some(place),
+                is_item: false,
             };
             let status = site.machine(name).status.get_or_insert_default();
             status.reboot.get_or_insert_default().parts = vec![part.to_string()];
