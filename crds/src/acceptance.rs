@@ -104,6 +104,12 @@ impl Acceptance {
         settings.contains(&self.setting.as_str())
     }
 
+    /// Whether a command accepts this setting only if a person names it. Each of these entries lifts a protection from all
+    /// machines, so nobody may get it by accepting something else.
+    pub fn needs_name(setting: &str) -> bool {
+        [Self::TRY_AGAIN, Self::STAGE].contains(&setting)
+    }
+
     /// Creates an acceptance.
     pub fn new(setting: impl Into<String>, value: impl Into<String>) -> Self {
         Self {

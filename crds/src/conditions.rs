@@ -240,6 +240,8 @@ pub mod operation {
     pub const APPLYING_MANIFESTS: &str = "ApplyingManifests";
     /// An upgrade or a defragmentation waits for a snapshot of etcd.
     pub const AWAITING_SNAPSHOT: &str = "AwaitingSnapshot";
+    /// A rollout waits for a health check that cannot be evaluated.
+    pub const HEALTH_CHECK_INVALID: &str = "HealthCheckInvalid";
     /// An automatic upgrade waits, because a machine that has got it keeps restarting.
     pub const MACHINE_RESTARTS: &str = "MachineRestarts";
     /// etcd is being restored.

@@ -142,6 +142,9 @@ pub const COPIED: &str = "ichor.maesh.dev/copied";
 pub const EDITED_BY: &str = "ichor.maesh.dev/edited-by";
 /// Annotation with the time of the edit by [`EDITED_BY`]. Only admission can set it.
 pub const EDITED_AT: &str = "ichor.maesh.dev/edited-at";
+/// Annotation with the fields of the spec that the edit by [`EDITED_BY`] has changed, separated by commas. It also has
+/// [`CHANGE_CAUSE`] if the same edit has set that annotation. Admission sets it.
+pub const EDITED_FIELDS: &str = "ichor.maesh.dev/edited-fields";
 /// Annotation of Kubernetes in which a user says why an object was edited.
 pub const CHANGE_CAUSE: &str = "kubernetes.io/change-cause";
 /// Annotation with the user name of the person who approved a TalosMachine, confirmed a MachineReclaim, resumed a

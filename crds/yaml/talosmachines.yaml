@@ -15,7 +15,7 @@ spec:
   scope: Namespaced
   versions:
   - additionalPrinterColumns:
-    - jsonPath: .spec.hostname
+    - jsonPath: .*['hostname','nodeName']
       name: Hostname
       type: string
     - jsonPath: .spec.clusterRef.name
@@ -1473,6 +1473,10 @@ spec:
                     - Reboot
                     - Repair
                     - Accepted
+                    type: string
+                  runningHash:
+                    description: Hash of the configuration that the machine ran when Ichor staged the change.
+                    maxLength: 128
                     type: string
                   state:
                     description: "Recorded: Talos has not responded yet. Saved: the change is on the disk. Withdrawing: Ichor is removing it."

@@ -30,7 +30,7 @@ spec:
   # Public keys only. A restore requires one of the identities, which Ichor does not have. To store plain snapshots, set noEncryption: true instead.
   encryption:
     recipients:
-    - age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p
+    - age1replacewithyourpublickey # the output of: age-keygen -y key.txt
 ---
 # The same every six hours, to a volume in Ichor's own cluster. The chart value backups.claims must list the PVC.
 apiVersion: ichor.maesh.dev/v1alpha1
@@ -50,4 +50,4 @@ spec:
       path: prod
   encryption:
     recipients:
-    - age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p
+    - age1replacewithyourpublickey # the output of: age-keygen -y key.txt

@@ -10,6 +10,7 @@ pub(crate) mod elector;
 pub(crate) mod encode;
 pub mod fence;
 pub(crate) mod file;
+pub(crate) mod git;
 pub(crate) mod lease;
 pub(crate) mod listen;
 pub(crate) mod metrics;

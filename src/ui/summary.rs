@@ -174,6 +174,7 @@ fn step(step: &Step, namespace: &str) -> api::Step {
         }
         Some(Dialog::Reboot) => ("reboot".to_owned(), ""),
         Some(Dialog::SaveVersions) => ("saveVersions".to_owned(), ""),
+        Some(Dialog::Stage) => ("accept".to_owned(), Acceptance::STAGE),
         Some(Dialog::TryAgain) => ("accept".to_owned(), Acceptance::TRY_AGAIN),
         Some(Dialog::Upgrade(kind, version)) => (api_name(kind), version.as_str()),
     };
@@ -297,7 +298,7 @@ pub fn machine(machine: &TalosMachine) -> Summary {
         awaits_review: status
             .awaiting_acceptance
             .iter()
-            .any(|change| change.setting != Acceptance::TRY_AGAIN),
+            .any(|change| !Acceptance::needs_name(&change.setting)),
         cause_log: cause_log(machine).unwrap_or_default().to_owned(),
         hardware: if awaits_approval(machine) {
             describe_hardware(machine)

@@ -127,6 +127,15 @@ pub(crate) trait AdmissionKind:
         std::future::ready(Ok(false))
     }
 
+    /// Whether the object from which a new one was exported still exists. The new one is then no restore, and its
+    /// defects are not excused [old-defects-may-stay].
+    fn has_original(
+        _: &Facts<Self>,
+        _: &Lookups<'_>,
+    ) -> impl Future<Output = Result<bool, FailedLookup>> + Send {
+        std::future::ready(Ok(false))
+    }
+
     /// Audit annotations besides the decision.
     fn audit(facts: &Facts<Self>) -> Vec<(&'static str, String)>;
 }
@@ -207,10 +216,10 @@ pub(crate) struct Facts<K: AdmissionKind> {
     pub(crate) blank_fields: Vec<String>,
     /// The same for the stored spec, if there are any new ones to compare with.
     pub(crate) old_blank_fields: Vec<String>,
-    /// Whether the request creates an object from a backup or an export, or a patch from an adoption.
-    pub(crate) is_restored: bool,
-    /// The same without adoptions. People copy their files, with the label, to write a new patch.
+    /// Whether the request creates an object from a backup or an export.
     pub(crate) is_exported: bool,
+    /// Whether the request creates a patch from an adoption. People copy such files, with the label, to write a new patch.
+    pub(crate) is_adopted: bool,
     /// The new labels of the object.
     pub(crate) labels: BTreeMap<String, String>,
     /// Whether the request changes the labels of the object.
@@ -232,6 +241,11 @@ pub(crate) struct Snapshot<K: AdmissionKind> {
 }
 
 impl<K: AdmissionKind> Facts<K> {
+    /// Whether the new object says what machines already run, because it is restored or adopted.
+    pub(crate) fn is_restored(&self) -> bool {
+        self.is_exported || self.is_adopted
+    }
+
     /// The new spec, if the request creates or changes it.
     pub(crate) fn spec(&self) -> Option<&K::Spec> {
         match &self.change {

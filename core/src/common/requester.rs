@@ -1,7 +1,9 @@
 //! Determines who has created, edited or decided about an object: a user, a service account, or a
 //! policy of the cluster.
 
-use ichor_crds::{AUTOMATIC, DECIDED_AT, DECIDED_BY, EDITED_AT, EDITED_BY, REQUESTED_BY};
+use ichor_crds::{
+    AUTOMATIC, DECIDED_AT, DECIDED_BY, EDITED_AT, EDITED_BY, EDITED_FIELDS, REQUESTED_BY,
+};
 use k8s_openapi::jiff::Timestamp;
 use kube::core::ObjectMeta;
 
@@ -97,6 +99,15 @@ impl<'a> Stamp<'a> {
             at: annotations.get(time_key)?.parse().ok()?,
         })
     }
+}
+
+/// Whether the last edit of a declaration has changed this field of its spec, or has set this annotation.
+pub(crate) fn has_edited(metadata: &ObjectMeta, field: &str) -> bool {
+    let fields = metadata
+        .annotations
+        .as_ref()
+        .and_then(|all| all.get(EDITED_FIELDS));
+    fields.is_some_and(|fields| fields.split(',').any(|edited| edited == field))
 }
 
 /// Returns the Kubernetes user name of an object's creator, for machine-readable output.

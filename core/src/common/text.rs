@@ -4,6 +4,7 @@ mod log;
 mod remote;
 
 pub use log::LogLines;
+pub(crate) use remote::HIDDEN;
 pub use remote::{Redactor, remote};
 
 use ichor_crds::text::{bounded, escape};

@@ -7,6 +7,7 @@ pub use ichor_machineconfig::kubernetes_version;
 use crate::MachineExt as _;
 use crate::config::assessment::Assessment;
 use crate::config::claims::{Claim, Conflict, claims};
+use crate::config::disks::selects_confirmed_disk;
 use crate::config::encryption::lacks_key;
 use crate::config::harmful::{self, Variables};
 use crate::config::install_settings::INSTALL_IMAGE;
@@ -19,7 +20,7 @@ use crate::last_change::LastChange;
 use ichor_crds::{Install, Source, TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage};
 use ichor_machineconfig::{
     Concealed, Config, Difference, Encryption, Finding, Input, Inventory, Part, RankedPatch,
-    RenderError, Running, Secrets, Weight, findings, findings_allowing,
+    RenderError, Running, Secrets, Skipped, Weight, findings, findings_allowing,
 };
 use kube::ResourceExt;
 use serde_json::Value;
@@ -188,11 +189,6 @@ pub enum ConfigurationError {
         /// The reason and the remedy.
         reason: String,
     },
-    /// The patches select a different disk than `spec.install`, which a person has confirmed.
-    #[error(
-        "a TalosConfigPatch sets a different installation disk than spec.install of the TalosMachine; remove the disk from the patch"
-    )]
-    Disk,
     /// Talos would reject the configuration, or could not use it.
     #[error("{0}")]
     Unusable(String),
@@ -328,9 +324,7 @@ impl Objects {
         secrets: &Secrets,
     ) -> Result<First, ConfigurationError> {
         let config = self.render(None, secrets)?;
-        if install_disk(&config) != install_disk(&self.render_unpatched(None, secrets)?) {
-            return Err(ConfigurationError::Disk);
-        }
+        self.refuse_other_disk(&config, secrets)?;
         let claims = self.check_render(None, &config, secrets)?;
         let concealed = self.concealed().with_digests(secrets);
         Ok(First {
@@ -338,6 +332,25 @@ impl Objects {
             claims,
             harm: self.refuse_new_harm(None, &config, secrets).err(),
         })
+    }
+
+    /// Fails if a patch lets the first configuration `config` select another disk than `spec.install`,
+    /// which a person has confirmed [one-certain-disk].
+    pub fn refuse_other_disk(
+        &self,
+        config: &Config,
+        secrets: &Secrets,
+    ) -> Result<(), ConfigurationError> {
+        let unpatched = self.render_unpatched(None, secrets)?;
+        let has_problem = |config: &Config| {
+            install_disk(config) != install_disk(&unpatched)
+                && !selects_confirmed_disk(&self.machine, config)
+        };
+        if !has_problem(config) {
+            return Ok(());
+        }
+        let problem = "it may select a different installation disk than spec.install of the TalosMachine; remove the disk from the patch, or name the same disk by its serial number";
+        Err(self.blame_patch(problem, has_problem, None, secrets))
     }
 
     /// Renders the configuration for a machine that runs `current`, checks it, and compares it with
@@ -523,6 +536,15 @@ impl Objects {
         Ok(layers.collect())
     }
 
+    /// Returns the number of deletions in the patches that find nothing to delete.
+    pub(crate) fn count_skipped_deletions(&self, secrets: &Secrets) -> usize {
+        let patches = self
+            .parse_patches(&TestedPatches::default())
+            .unwrap_or_default();
+        self.render_noting(None, secrets, &patches)
+            .map_or(0, |(_, skipped)| skipped.len())
+    }
+
     /// Renders the configuration without the patches.
     pub fn render_unpatched(
         &self,
@@ -699,6 +721,17 @@ impl Objects {
         secrets: &Secrets,
         patches: &[Tested<'_>],
     ) -> Result<Config, RenderError> {
+        let (config, _) = self.render_noting(current, secrets, patches)?;
+        Ok(config)
+    }
+
+    /// Renders the configuration, and also returns the deletions that were skipped.
+    fn render_noting(
+        &self,
+        current: Option<&Config>,
+        secrets: &Secrets,
+        patches: &[Tested<'_>],
+    ) -> Result<(Config, Vec<Skipped>), RenderError> {
         let patches = patches.iter().map(|(stored, patch)| RankedPatch {
             priority: stored.spec.priority,
             name: stored.metadata.name.as_deref().unwrap_or_default(),
@@ -719,7 +752,7 @@ impl Objects {
             kubernetes: self.machine.kubernetes_version().or(assumed),
             config: proven.as_ref().or(current),
         };
-        ichor_machineconfig::render(&Input {
+        ichor_machineconfig::render_noting(&Input {
             cluster: &self.cluster,
             machine: &self.machine.spec,
             secrets,

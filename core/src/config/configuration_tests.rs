@@ -138,14 +138,18 @@ fn patches_cannot_select_another_disk_for_the_first_configuration() {
         } else {
             "{apiVersion: v1alpha1, kind: UnattendedInstallConfig, provisioning: {diskSelector: {match: disk.rotational}}}"
         };
-        for (text, want) in [
-            ("machine: {sysctls: {vm.x: \"1\"}}", None),
-            (disk, Some(ConfigurationError::Disk)),
-        ] {
+        for (text, is_refused) in [("machine: {sysctls: {vm.x: \"1\"}}", false), (disk, true)] {
             let mut objects = objects(contract, "worker");
             objects.set_patch(patch(text));
             let rendered = objects.render_first(&secrets());
-            assert_eq!(rendered.err(), want, "{contract} {text}");
+            let blames_patch = rendered.err().map(|error| {
+                matches!(&error, ConfigurationError::Patch { reason, .. } if reason.contains("different installation disk"))
+            });
+            assert_eq!(
+                blames_patch,
+                is_refused.then_some(true),
+                "{contract} {text}"
+            );
         }
     }
 }

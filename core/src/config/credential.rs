@@ -420,25 +420,51 @@ fn url_password(url: &str) -> Option<&str> {
 
 /// Whether the value of a field, a variable or an argument is a credential.
 fn is_credential(name: &str, value: &str) -> bool {
-    let lower = name.to_ascii_lowercase();
-    let letters: String = lower.matches(char::is_alphanumeric).collect();
-    let ends_with = |endings: &[&str]| endings.iter().any(|ending| letters.ends_with(ending));
-    // Short names must be whole words, or `bypass` would match.
-    let last_word = lower.rsplit(['-', '_', '.']).next().unwrap_or_default();
     // A registry's `auth` is `USER:PASSWORD` in base64.
-    let is_login = lower == "auth"
+    let is_login = name.eq_ignore_ascii_case("auth")
         && STANDARD
             .decode(value)
             .is_ok_and(|text| text.contains(&b':'));
-    let is_named = ends_with(&NAMES) || ["pass", "pwd"].contains(&last_word) || is_login;
-    let is_meant = is_named
-        || (ends_with(&AMBIGUOUS_NAMES) && (is_variable_name(name) || !is_plain_name(value)));
+    let is_meant = match Naming::of(name) {
+        Naming::Credential => true,
+        Naming::Ambiguous => is_login || is_variable_name(name) || !is_plain_name(value),
+        Naming::Other => false,
+    };
     is_meant
-        && !REFERENCES.iter().any(|part| letters.contains(part))
         && !is_switch(value)
         && !is_placeholder(value)
         && !value.split(' ').any(is_shell_variable)
         && !is_path(value)
+}
+
+/// What the name of a field, a variable or an argument says about its value.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Naming {
+    /// It is a credential.
+    Credential,
+    /// It is a credential, or the name of a Secret or a method.
+    Ambiguous,
+    /// It is something else.
+    Other,
+}
+
+impl Naming {
+    pub(crate) fn of(name: &str) -> Self {
+        let lower = name.to_ascii_lowercase();
+        let letters: String = lower.matches(char::is_alphanumeric).collect();
+        let ends_with = |endings: &[&str]| endings.iter().any(|ending| letters.ends_with(ending));
+        // Short names must be whole words, or `bypass` would match.
+        let last_word = lower.rsplit(['-', '_', '.']).next().unwrap_or_default();
+        if REFERENCES.iter().any(|part| letters.contains(part)) {
+            Self::Other
+        } else if ends_with(&NAMES) || ["pass", "pwd"].contains(&last_word) {
+            Self::Credential
+        } else if ends_with(&AMBIGUOUS_NAMES) {
+            Self::Ambiguous
+        } else {
+            Self::Other
+        }
+    }
 }
 
 /// Whether a word is a variable such as `$TOKEN`. A password may also start with a dollar sign.

@@ -8,6 +8,7 @@ pub mod configuration;
 pub mod consequences;
 pub mod content;
 pub mod credential;
+pub mod disks;
 pub mod encryption;
 pub(crate) mod etcd_quota;
 pub mod fleet;

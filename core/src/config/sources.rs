@@ -26,6 +26,18 @@ pub(crate) fn of(
         .collect()
 }
 
+/// The names of the fields in [`of_cluster`].
+pub(crate) const CLUSTER_FIELDS: [&str; 8] = [
+    "endpoint",
+    "versionContract",
+    "installImage",
+    "certSANs",
+    "network",
+    "allowSchedulingOnControlPlanes",
+    "controlPlane",
+    "cni",
+];
+
 /// Returns the state of a cluster. Most edits of its spec, such as a pause, change no configuration,
 /// so only the rendered fields count.
 pub(crate) fn of_cluster(cluster: &TalosCluster) -> Source {

@@ -1,12 +1,13 @@
 //! Finds who has made an edit, and why, in the annotations of the edited object.
 
-use crate::common::requester::Stamp;
-use crate::common::text::remote;
+use super::note::public_note;
+use crate::common::requester::{Stamp, has_edited};
+use crate::common::text::Redactor;
 use crate::config::sources;
 use ichor_crds::text::bounded;
 use ichor_crds::{
-    CHANGE_CAUSE, ClusterChange, Edit, EditAction, Source, SourceKind, TalosCluster,
-    TalosConfigPatch, TalosMachine, TalosStorage, USER_MAX,
+    CHANGE_CAUSE, Edit, EditAction, Source, SourceKind, TalosCluster, TalosConfigPatch,
+    TalosMachine, TalosStorage, USER_MAX,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::Resource;
@@ -39,12 +40,25 @@ impl Declarations<'_> {
         }
     }
 
-    /// Returns the reason that the author has given for an edit. `kubectl --record` puts its whole
-    /// command line there, and a status has more readers than a patch [never-show-secrets].
+    /// Returns the reason that the author has given with an edit. Kubernetes keeps the annotation, so it
+    /// may be that of an earlier edit.
     pub(super) fn cause(&self, edit: &Edit) -> Option<String> {
-        let annotations = self.edited_object(edit)?.annotations.as_ref()?;
-        let cause = annotations.get(CHANGE_CAUSE)?.trim();
-        (!cause.is_empty()).then(|| bounded(&remote(cause), ClusterChange::TEXT_MAX))
+        let metadata = self.edited_object(edit)?;
+        if !has_edited(metadata, CHANGE_CAUSE) {
+            return None;
+        }
+        let mut redactor = Redactor::default();
+        for patch in self
+            .patches
+            .iter()
+            .filter(|it| it.meta().name == metadata.name)
+        {
+            let documents = serde_saphyr::from_multiple(&patch.spec.patch).unwrap_or_default();
+            for document in &documents {
+                redactor.add_credentials(document);
+            }
+        }
+        public_note(&redactor.sanitize(metadata.annotations.as_ref()?.get(CHANGE_CAUSE)?))
     }
 
     /// Returns the metadata of an edited object, if they describe this edit. They do not if the
@@ -52,13 +66,18 @@ impl Declarations<'_> {
     /// edit of labels.
     fn edited_object(&self, edit: &Edit) -> Option<&ObjectMeta> {
         let (metadata, source) = match edit.kind {
-            SourceKind::Cluster => (self.cluster.meta(), sources::of_cluster(self.cluster)),
+            // A later edit of another field, such as a pause, leaves the state as it is.
+            SourceKind::Cluster if self.has_rendered_edit() => {
+                (self.cluster.meta(), sources::of_cluster(self.cluster))
+            }
             SourceKind::Machine if edit.by.is_some() => {
                 find(self.machines, &edit.name, sources::of_machine)?
             }
             SourceKind::Patch => find(self.patches, &edit.name, sources::of_patch)?,
             SourceKind::Storage => find(self.storages, &edit.name, sources::of_storage)?,
-            SourceKind::Machine | SourceKind::Labels | SourceKind::Other => return None,
+            SourceKind::Cluster | SourceKind::Machine | SourceKind::Labels | SourceKind::Other => {
+                return None;
+            }
         };
         let is_same_state = sources::edit(&source, edit.action).id == edit.id;
         let describes_edit = match edit.action {
@@ -69,6 +88,12 @@ impl Declarations<'_> {
             EditAction::SecretEdited => false,
         };
         describes_edit.then_some(metadata)
+    }
+
+    /// Whether the last edit of the cluster has changed a field from which configurations are rendered.
+    fn has_rendered_edit(&self) -> bool {
+        let mut fields = sources::CLUSTER_FIELDS.into_iter();
+        fields.any(|field| has_edited(self.cluster.meta(), field))
     }
 }
 

@@ -3,6 +3,7 @@
 use super::authors::Declarations;
 use super::last_change;
 use super::link::{Arrival, arrivals_since, change_with_edit};
+use super::note::public_note;
 use super::unseen::is_unseen;
 use crate::last_change::{ChangeState, reboot_record};
 use ichor_crds::text::bounded;
@@ -24,6 +25,10 @@ pub(super) fn collect(
     mut changes: Vec<ClusterChange>,
     declared: &Declarations<'_>,
 ) -> Vec<ClusterChange> {
+    // An earlier release may have stored a note with a command line.
+    for change in &mut changes {
+        change.cause = change.cause.as_deref().and_then(public_note);
+    }
     let mut notes: Vec<_> = declared
         .machines
         .iter()

@@ -8,12 +8,14 @@
 mod authors;
 mod changes;
 mod link;
+mod note;
 #[cfg(test)]
 mod tests;
 mod unseen;
 
 pub use authors::Declarations;
 pub use link::{Arrival, arrivals, change_of_reboot};
+pub use note::public_note;
 
 use crate::common::requester::Stamp;
 use changes::reboot_id;

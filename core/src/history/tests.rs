@@ -5,7 +5,8 @@ use crate::config::sources;
 use ichor_crds::ChangeOutcome::{Applied, Failed, Incomplete, Pending, Superseded};
 use ichor_crds::{
     CHANGE_CAUSE, ChangeContent, ChangeOutcome, ChangedSetting, ClusterChange, DECIDED_AT,
-    DECIDED_BY, EDITED_AT, EDITED_BY, Edit, EditAction, MachineHistory, Receipt, TalosConfigPatch,
+    DECIDED_BY, EDITED_AT, EDITED_BY, EDITED_FIELDS, Edit, EditAction, MachineHistory, Receipt,
+    TalosConfigPatch,
 };
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
@@ -45,7 +46,7 @@ impl Cluster {
 
     /// Creates or edits a patch in this minute, and returns the edit as a machine finds it.
     fn edit(&mut self, name: &str, user: &str) -> Edit {
-        let annotations = json!({EDITED_BY: user, EDITED_AT: time(self.minute), CHANGE_CAUSE: format!("ticket of {user}")});
+        let annotations = json!({EDITED_BY: user, EDITED_AT: time(self.minute), EDITED_FIELDS: CHANGE_CAUSE, CHANGE_CAUSE: format!("ticket of {user}")});
         let patch: TalosConfigPatch = parse(json!({
             "metadata": {"name": name, "generation": self.minute, "annotations": annotations},
             "spec": {"clusterRef": {"name": "prod"}, "patch": "{}"},
@@ -288,6 +289,42 @@ fn an_author_is_named_only_if_the_object_describes_that_edit() {
             "{action:?}"
         );
         assert_eq!(history.changes[0].cause.is_some(), want != "nobody");
+    }
+}
+
+#[test]
+fn an_edit_of_the_cluster_that_renders_nothing_takes_no_credit() {
+    for (fields, want) in [
+        ("certSANs,paused", Some("carol")),
+        ("paused", None),
+        ("discovery", None),
+    ] {
+        let mut cluster = Cluster::of(1);
+        cluster.object.spec.cert_sans = vec!["a".to_owned()];
+        let annotations = json!({EDITED_BY: "carol", EDITED_AT: time(0), EDITED_FIELDS: fields, CHANGE_CAUSE: "older"});
+        cluster.object.metadata.annotations = parse(annotations);
+        let edit = sources::edit(&sources::of_cluster(&cluster.object), EditAction::Edited);
+        cluster.find(0, &[&edit], &[]);
+        let change = &cluster.collect().changes[0];
+        assert_eq!(change.content.edits[0].by.as_deref(), want, "{fields}");
+        assert_eq!(change.cause, None, "{fields}");
+    }
+}
+
+#[test]
+fn a_stored_note_loses_its_command_line() {
+    let mut cluster = Cluster::of(1);
+    let edit = cluster.edit("a", "alice");
+    cluster.find(0, &[&edit], &[]);
+    for (stored, want) in [
+        ("ticket 17", Some("ticket 17")),
+        ("kubectl patch a --record -p hunter2", None),
+    ] {
+        let mut history = cluster.collect();
+        history.changes[0].cause = Some(stored.to_owned());
+        cluster.object.status.get_or_insert_default().history = Some(Arc::new(history));
+        cluster.patches.clear();
+        assert_eq!(cluster.collect().changes[0].cause.as_deref(), want);
     }
 }
 

@@ -5,7 +5,7 @@ use super::process::{Process, cluster_of};
 use super::report::report;
 use super::stored::is_upgrading;
 use super::writer::Writer;
-use super::{apply, withdraw};
+use super::{apply, join, withdraw};
 use crate::Next;
 use crate::common::status::spec_changed;
 use crate::machines::{Facts, Plan, is_held_by_gate};
@@ -35,7 +35,7 @@ pub async fn carry_out<W: Writer>(
             report(process, facts, settled).await
         }
         Plan::Report(plan) => report(process, facts, *plan).await,
-        Plan::Configure(plan) => process.configure(facts, *plan).await,
+        Plan::Configure(plan) => join::configure(process, facts, *plan).await,
         Plan::Bootstrap(plan) => process.bootstrap(facts, *plan).await,
         // An upgrade has begun since the machine was read, and the plan would undo one of its steps.
         Plan::Apply(_) | Plan::Withdraw(_) if is_upgrading(process, &facts.machine) => {

@@ -45,6 +45,8 @@ pub(super) struct Ledger {
     pub recorded: BTreeMap<String, Stored>,
     /// Whether this process has read the records of the previous leader from the API server.
     pub has_caught_up: bool,
+    /// Whether a reconcile is sending its first configuration to a control plane.
+    pub configures_control_plane: bool,
     /// The parts that have worked on a machine.
     pub proofs: Proofs,
 }

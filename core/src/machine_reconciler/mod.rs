@@ -8,6 +8,7 @@ mod apply;
 mod compare;
 mod execute;
 mod gather;
+mod join;
 mod memory;
 mod others;
 mod process;

@@ -25,6 +25,7 @@ mod upkeep;
 
 pub use crate::talos::address::{addresses, is_spec_endpoint};
 pub use crate::talos::membership::{is_locked_out, is_powered_off, is_running, node_of};
+pub use change::acceptance::accept_command;
 pub(crate) use change::acceptance::needs_subnet_check;
 pub use change::defects::is_known_not_to_boot;
 pub(crate) use change::defects::{add_defects, needs_controller_log};

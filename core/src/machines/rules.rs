@@ -5,6 +5,7 @@ use crate::MachineExt as _;
 use crate::cluster::dead_members;
 use crate::cluster::roles::{Suggestion, max_control_planes};
 use crate::common::version::{Minor, too_old};
+use crate::config::disks;
 use crate::config::encryption::{COMPLETE_BUNDLE, lacking, reported};
 use crate::config::rotation::is_switching;
 use crate::machines::change::reboot::is_rebooting;
@@ -21,7 +22,6 @@ use crate::machines::joining::order::{etcd_reason, is_joining, is_next, precedes
 use crate::machines::joining::{bootstrap, lost, rivals};
 use crate::machines::{FirstRender, Settings, keys_differ, power};
 use crate::talos::calls::Cause;
-use crate::talos::disks;
 use crate::talos::health::{API_SERVER_LOG, API_SERVER_UNSEEN, ApiServer, Etcd};
 use crate::talos::membership::{has_joined, is_running, is_silent, node_of};
 use ichor_crds::conditions::machine as reason;

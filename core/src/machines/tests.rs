@@ -132,10 +132,10 @@ fn existing() -> TalosCluster {
     cluster
 }
 
-fn disk(path: &str) -> crate::talos::disks::Disk {
+fn disk(path: &str) -> crate::config::disks::Disk {
     let disk = json!({"path": path, "transport": "sata"});
     let disk: HardwareDisk = serde_json::from_value(disk).expect("a disk");
-    crate::talos::disks::Disk::from(&disk)
+    crate::config::disks::Disk::from(&disk)
 }
 
 fn in_maintenance(number: u8) -> Reading {

@@ -129,6 +129,7 @@ fn grace_period(cause: &str) -> Option<Duration> {
         | operation::PULL_FAILED => None,
         machine::IDENTITY_MISMATCH
         | operation::CLUSTER_PAUSED
+        | operation::HEALTH_CHECK_INVALID
         | operation::MACHINE_PAUSED
         | operation::MACHINE_RESTARTS
         | operation::NO_WINDOW
@@ -188,6 +189,7 @@ mod tests {
             (operation::MEMBER_UNHEALTHY, Some(5)),
             (reclaim::UNREACHABLE, Some(15)),
             (machine::HEALTH_CHECK_FAILED, Some(30)),
+            (operation::HEALTH_CHECK_INVALID, Some(0)),
             (machine::OUTSIDE_WINDOW, None),
             (machine::CLUSTER_LOCK_HELD, None),
         ] {

@@ -156,6 +156,8 @@ pub struct MachineDigest {
     pub(super) awaits: Awaits,
     /// Whether `tryAgain` in `spec.accept` would send a failed change to the machine.
     pub(super) offers_try_again: bool,
+    /// Whether the machine offers `stage`, because Ichor may not reboot it into its pending change.
+    pub(super) offers_stage: bool,
     pub(super) has_role: bool,
     pub(super) has_upgrade_hold: bool,
     /// Whether an upgrade may have installed another Talos since the machine's last known boot.
@@ -230,7 +232,8 @@ impl MachineDigest {
             awaits_repair_by_reboot: awaits_repair_by_reboot(machine),
             has_staged_repair: has_staged_repair(machine),
             awaits: what_change_awaits(machine),
-            offers_try_again: offers_try_again(machine),
+            offers_try_again: offers(machine, Acceptance::TRY_AGAIN),
+            offers_stage: offers(machine, Acceptance::STAGE),
             has_role: spec.role.is_some(),
             has_upgrade_hold: machine.has_upgrade_hold(),
             boots_new_talos: status
@@ -511,17 +514,17 @@ fn awaits_repair_by_reboot(machine: &TalosMachine) -> bool {
         && unsafe_to_reboot(machine).is_none()
 }
 
-fn offers_try_again(machine: &TalosMachine) -> bool {
+fn offers(machine: &TalosMachine, setting: &str) -> bool {
     let mut changes = machine
         .status
         .iter()
         .flat_map(|status| &status.awaiting_acceptance);
-    changes.any(|change| change.setting == Acceptance::TRY_AGAIN)
+    changes.any(|change| change.setting == setting)
 }
 
 fn what_change_awaits(machine: &TalosMachine) -> Awaits {
     let why = ready(machine).map(|ready| ready.reason.as_str());
-    if why == Some(reason::NETWORK_TRY_FAILED) || offers_try_again(machine) {
+    if why == Some(reason::NETWORK_TRY_FAILED) || offers(machine, Acceptance::TRY_AGAIN) {
         Awaits::FailedChange
     } else if machine
         .status

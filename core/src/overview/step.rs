@@ -43,6 +43,8 @@ pub enum Dialog {
     Reboot,
     /// Writes the running versions into the cluster's spec.
     SaveVersions,
+    /// Accepts `stage`, and nothing else.
+    Stage,
     /// Accepts `tryAgain`, and nothing else.
     TryAgain,
     /// Starts a rollout of this kind. The string is the target version, or empty if there is none.

@@ -1,4 +1,4 @@
-//! Decisions about a single Talos machine: its identity, addresses, disks and health, and the calls
+//! Decisions about a single Talos machine: its identity, addresses and health, and the calls
 //! that change it.
 //!
 //! This folder is about Talos machines, not Kubernetes Nodes. For Nodes, see
@@ -8,7 +8,6 @@ pub(crate) mod address;
 pub mod calls;
 pub mod controllers;
 pub mod crash_loop;
-pub mod disks;
 pub mod effect;
 pub(crate) mod halt;
 pub mod health;

@@ -46,7 +46,8 @@ use std::collections::BTreeMap;
     // The generated type takes attributes of serde only inside `cfg_attr` [migrate-on-read].
     attr = r#"cfg_attr(all(), serde(from = "crate::earlier::Stored<TalosMachineSpec, TalosMachineStatus>"), schemars(!from))"#,
     doc = "A machine, named by its lower-case SMBIOS UUID. It is configured after a person approves it.",
-    printcolumn(name = "Hostname", type_ = "string", json_path = ".spec.hostname"),
+    // A patch may set the name instead of the spec.
+    printcolumn(name = "Hostname", type_ = "string", json_path = ".*['hostname','nodeName']"),
     printcolumn(name = "Cluster", type_ = "string", json_path = ".spec.clusterRef.name", priority = 1),
     printcolumn(name = "Role", type_ = "string", json_path = ".spec.role"),
     // A column shows the first match: status.observedEndpoint, or else spec.endpoint.

@@ -1,7 +1,7 @@
 //! Reads the objects that the health checks of a cluster test, and runs the checks on them.
 
 use super::{AccessRefused, Nodes};
-use ichor_core::operations::steps::check::Check;
+use ichor_core::operations::steps::check::{Check, Failure};
 use ichor_core::operations::steps::storage::{PRESETS, PROBLEMS_MAX, Problem};
 use ichor_crds::{HealthCheck, is_object_name};
 use jiff::Timestamp;
@@ -17,7 +17,7 @@ pub(super) fn group_path(version: &str) -> String {
 
 impl Nodes {
     /// Runs a health check. Returns why it fails, or `None` if it passes.
-    pub async fn check(&self, check: &Check<'_>) -> Result<Option<String>, AccessRefused> {
+    pub async fn check(&self, check: &Check<'_>) -> Result<Option<Failure>, AccessRefused> {
         let spec = check.spec;
         let kind = &spec.kind;
         // A check needs at least one matching object, unless it is optional.
@@ -29,12 +29,12 @@ impl Nodes {
         // The list is `None` if the cluster does not have the kind.
         Ok(match self.list_checked(spec, 1, problem).await? {
             Some(problems) if has_enough_objects => problems.into_iter().next(),
-            Some(_) => Some(format!("no {kind} matches the check")),
+            Some(_) => Some(Failure::Unmet(format!("no {kind} matches the check"))),
             None if has_enough_objects => None,
-            None => Some(format!(
+            None => Some(Failure::Unmet(format!(
                 "the cluster has no kind {kind} in {}; use the name in the column KIND of kubectl api-resources",
                 spec.api_version
-            )),
+            ))),
         })
     }
 

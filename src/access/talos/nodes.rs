@@ -10,7 +10,7 @@ use ichor_core::cluster::nodes::NodeList;
 use ichor_core::cluster::volumes::{Impact, Wipe};
 use ichor_core::machines::node_of;
 use ichor_core::operations::steps::Wait;
-use ichor_core::operations::steps::check::{Check, failed};
+use ichor_core::operations::steps::check::{Check, Failure};
 use ichor_crds::conditions::reclaim::KUBERNETES_UNAVAILABLE;
 use ichor_crds::{SystemUuid, TalosCluster};
 use kube::ResourceExt as _;
@@ -92,16 +92,16 @@ impl Machines {
                     // Report a separate reason, because the user must repair the Kubernetes API and
                     // not the check.
                     Err(silent @ AccessRefused::Unavailable(..)) => {
-                        let wait = failed(index, &silent.to_string());
+                        let wait = Failure::Unmet(silent.to_string()).into_wait(index);
                         return Some(wait.because(KUBERNETES_UNAVAILABLE));
                     }
-                    Err(refused) => Some(refused.to_string()),
+                    Err(refused) => Some(Failure::Unmet(refused.to_string())),
                 },
-                (_, Err((field, why))) => Some(format!("{field}: {why}")),
-                (Err(refused), _) => Some(refused.to_string()),
+                (_, Err((field, why))) => Some(Failure::Invalid(format!("{field}: {why}"))),
+                (Err(refused), _) => Some(Failure::Unmet(refused.to_string())),
             };
-            if let Some(why) = problem {
-                return Some(failed(index, &why));
+            if let Some(failure) = problem {
+                return Some(failure.into_wait(index));
             }
         }
         None

@@ -9,7 +9,7 @@ use futures::{StreamExt as _, stream};
 use ichor_core::MachineExt as _;
 use ichor_core::common::version::is_older;
 use ichor_core::config::configuration::Objects;
-use ichor_crds::TalosMachine;
+use ichor_crds::{MachineRole, TalosMachine};
 use ichor_machineconfig::{Config, Keys, Secrets, kubernetes_version, without_variant};
 use ichor_talos::{Credential, Dialer};
 use kube::ResourceExt as _;
@@ -81,31 +81,80 @@ impl RunningConfigs {
 
     /// Returns the objects from which a machine's configuration is rendered. If the machine was not
     /// read and its status has no Kubernetes version, it gets the lowest version that the control
-    /// planes run.
+    /// planes run. An unread control plane never gets an older version than a worker runs, because
+    /// the objects may be outdated, and no kubelet is newer than its API server.
     pub fn objects_to_render(&self, cluster: &ClusterObjects, machine: &TalosMachine) -> Objects {
         let mut objects = cluster.objects(machine);
-        if self.config_of(machine).is_ok() || machine.kubernetes_version().is_some() {
+        if self.config_of(machine).is_ok() {
             return objects;
         }
-        complete_for_first_render(&mut objects, &cluster.machines);
-        let lowest = self
-            .responding()
-            .filter(|(other, _)| other.is_control_plane())
-            .filter_map(|(_, config)| kubernetes_version(config))
-            .reduce(|lowest, version| {
-                if is_older(version, lowest) {
-                    version
-                } else {
-                    lowest
+        let mut version = machine.kubernetes_version().map(str::to_owned);
+        if version.is_none() {
+            complete_for_first_render(&mut objects, &cluster.machines);
+            let of_control_planes = self.kubernetes_versions(MachineRole::ControlPlane);
+            let lowest = of_control_planes
+                .reduce(|one, other| if is_older(other, one) { other } else { one });
+            version = lowest
+                .or(objects.machine.kubernetes_version())
+                .map(str::to_owned);
+        }
+        let mut version =
+            version.unwrap_or_else(|| cluster.cluster.spec.kubernetes_version.clone());
+        if machine.is_control_plane() {
+            for of_worker in self.kubernetes_versions(MachineRole::Worker) {
+                if is_older(&version, of_worker) {
+                    of_worker.clone_into(&mut version);
                 }
-            });
-        if let Some(version) = lowest {
-            objects
-                .machine
-                .status
-                .get_or_insert_default()
-                .kubernetes_version = Some(without_variant(version).to_owned());
+            }
         }
         objects
+            .machine
+            .status
+            .get_or_insert_default()
+            .kubernetes_version = Some(version);
+        objects
+    }
+
+    /// Returns the versions of the kubelets on the responding machines with this role.
+    fn kubernetes_versions(&self, role: MachineRole) -> impl Iterator<Item = &str> {
+        self.responding()
+            .filter(move |(machine, _)| machine.spec.role == Some(role))
+            .filter_map(|(_, config)| kubernetes_version(config))
+            .map(without_variant)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn a_lost_control_plane_is_not_older_than_the_kubelets_of_its_workers() {
+        let machine = |role: &str| -> TalosMachine {
+            let spec = json!({"approval": "Approved", "identity": {"uuid": role}, "role": role});
+            serde_json::from_value(json!({"metadata": {"name": role}, "spec": spec}))
+                .expect("a machine")
+        };
+        let spec = json!({
+            "endpoint": "https://10.5.0.2:6443", "talosVersion": "v1.13.5", "kubernetesVersion": "v1.34.1",
+            "secretsBundleRef": {"name": "prod"}, "kubernetesAccess": "bundle",
+        });
+        let cluster = ClusterObjects {
+            cluster: serde_json::from_value(json!({"metadata": {}, "spec": spec}))
+                .expect("a cluster"),
+            machines: vec![machine("controlplane"), machine("worker")],
+            patches: Vec::new(),
+            storages: Vec::new(),
+        };
+        for (of_worker, want) in [("v1.35.0", "v1.35.0"), ("v1.33.2", "v1.34.1")] {
+            let text = format!(
+                "machine: {{kubelet: {{image: 'ghcr.io/siderolabs/kubelet:{of_worker}'}}}}"
+            );
+            let config = Config::parse(&text).expect("a configuration");
+            let running = RunningConfigs(vec![(machine("worker"), Ok(config))]);
+            let objects = running.objects_to_render(&cluster, &cluster.machines[0]);
+            assert_eq!(objects.machine.kubernetes_version(), Some(want));
+        }
     }
 }

@@ -38,6 +38,8 @@ pub struct Pending {
     pub accept: BTreeSet<Acceptance>,
     /// The entries of the old `spec.accept` that `accept` no longer has.
     pub dropped: Vec<Acceptance>,
+    /// The settings of the changes that wait, but are not selected.
+    pub left_out: BTreeSet<String>,
 }
 
 impl Pending {
@@ -81,10 +83,14 @@ impl Pending {
             }
         }
         // The status reports a pruned folder even if no machine waits because of it.
-        if changes.is_empty()
+        if changes.keys().all(|it| Acceptance::needs_name(&it.setting))
             && let Some(lost_at) = pruned::lost_at(cluster)
         {
-            return Self::single_entry(cluster, &pruned::acceptance(lost_at));
+            let mut loss = Self::single_entry(cluster, &pruned::acceptance(lost_at));
+            loss.accept
+                .extend(changes.keys().map(RiskyChange::acceptance));
+            loss.changes.append(&mut changes);
+            return loss;
         }
         for names in changes.values_mut() {
             names.sort();
@@ -94,44 +100,27 @@ impl Pending {
             dropped: dropped.cloned().collect(),
             changes,
             accept,
+            left_out: BTreeSet::new(),
         }
     }
 
-    /// Keeps only the changes of one setting. All existing entries of `spec.accept` stay.
+    /// Keeps the changes that a person has asked for: those of the setting `only`, or else all that need
+    /// not be [named](Acceptance::needs_name). With `only`, all existing entries of `spec.accept` stay.
     #[must_use]
-    pub fn limited_to_setting(mut self, cluster: &TalosCluster, setting: &str) -> Self {
-        self.changes.retain(|change, _| change.setting == setting);
-        let new = self.changes.keys().map(RiskyChange::acceptance);
-        self.accept = new.chain(cluster.spec.accept.iter().cloned()).collect();
-        self.dropped.clear();
-        self
-    }
-
-    /// Leaves out the changes of one setting.
-    #[must_use]
-    pub fn without_setting(mut self, setting: &str) -> Self {
-        for (change, _) in self
-            .changes
-            .extract_if(.., |change, _| change.setting == setting)
-        {
+    pub fn select(mut self, cluster: &TalosCluster, only: Option<&str>) -> Self {
+        let is_left_out = |change: &RiskyChange| match only {
+            Some(setting) => change.setting != setting,
+            None => Acceptance::needs_name(&change.setting),
+        };
+        for (change, _) in self.changes.extract_if(.., |change, _| is_left_out(change)) {
             self.accept.remove(&change.acceptance());
+            self.left_out.insert(change.setting);
+        }
+        if only.is_some() {
+            self.accept.extend(cluster.spec.accept.iter().cloned());
+            self.dropped.clear();
         }
         self
-    }
-
-    /// Leaves out an offer of `stage` if other changes wait, too. That entry lifts the protection from
-    /// a power cut, so nobody should get it by accepting something else.
-    #[must_use]
-    pub fn without_stage_among_others(self) -> Self {
-        if self
-            .changes
-            .keys()
-            .all(|change| change.setting == Acceptance::STAGE)
-        {
-            self
-        } else {
-            self.without_setting(Acceptance::STAGE)
-        }
     }
 
     /// Proposes to add only `entry` to `spec.accept`, whatever changes the machines are waiting
@@ -148,6 +137,7 @@ impl Pending {
             changes: new.into_iter().collect(),
             accept: accepted.iter().chain([entry]).cloned().collect(),
             dropped: Vec::new(),
+            left_out: BTreeSet::new(),
         }
     }
 }
@@ -391,30 +381,48 @@ mod tests {
     }
 
     #[test]
-    fn a_pending_change_keeps_its_entries_and_stage_is_only_accepted_alone() {
+    fn a_pending_change_keeps_its_entries_and_try_again_and_stage_need_their_names() {
         let cluster = json!({"metadata": {}, "spec": {
             "endpoint": "", "talosVersion": "", "kubernetesVersion": "", "secretsBundleRef": {"name": "keys"}, "kubernetesAccess": "self",
             "accept": [{"setting": "withoutTry", "value": "1"}],
         }});
         let cluster: TalosCluster = serde_json::from_value(cluster).expect("a cluster");
-        for (offers, want) in [
-            ("stage", "stage withoutTry"),
-            ("tryAgain", "tryAgain withoutTry"),
-            ("stage cni", "cni withoutTry"),
+        for (offers, only, want, left_out) in [
+            ("stage", None, "withoutTry", "stage"),
+            ("tryAgain", None, "withoutTry", "tryAgain"),
+            (
+                "stage tryAgain cni",
+                None,
+                "cni withoutTry",
+                "stage tryAgain",
+            ),
+            (
+                "stage tryAgain cni",
+                Some("stage"),
+                "stage withoutTry",
+                "cni tryAgain",
+            ),
+            (
+                "stage tryAgain cni",
+                Some("tryAgain"),
+                "tryAgain withoutTry",
+                "cni stage",
+            ),
         ] {
             let offering = |setting| {
                 let status = json!({"reboot": {"configHash": "a"}, "awaitingAcceptance": [{"setting": setting, "value": "2"}]});
                 machine(setting, &status)
             };
             let machines: Vec<_> = offers.split(' ').map(offering).collect();
-            let pending = Pending::of(&cluster, &machines).without_stage_among_others();
+            let pending = Pending::of(&cluster, &machines).select(&cluster, only);
             let settings: Vec<_> = pending
                 .accept
                 .iter()
                 .map(|entry| entry.setting.as_str())
                 .collect();
             assert_eq!(settings.join(" "), want);
-            assert_eq!((pending.changes.len(), pending.dropped.len()), (1, 0));
+            assert_eq!(Vec::from_iter(pending.left_out).join(" "), left_out);
+            assert_eq!(pending.dropped, []);
         }
     }
 
@@ -456,7 +464,7 @@ mod tests {
                 .map(|(change, names)| format!("{} {}", change.setting, names.join(",")));
             assert_eq!(shown.collect::<Vec<_>>(), ["endpoint a,b"]);
             for (setting, added) in [("endpoint", 1), ("tryAgain", 0)] {
-                let only = Pending::of(&cluster, &machines).limited_to_setting(&cluster, setting);
+                let only = Pending::of(&cluster, &machines).select(&cluster, Some(setting));
                 assert_eq!((only.changes.len(), only.accept.len()), (added, 3 + added));
             }
         }

@@ -249,12 +249,12 @@ async fn first_failed_check(
     cluster: &TalosCluster,
 ) -> anyhow::Result<Option<String>> {
     for (index, spec) in cluster.spec.health_checks.iter().enumerate() {
-        let why = match check::Check::new(spec) {
+        let failure = match check::Check::new(spec) {
             Ok(check) => access.check(&check).await?,
-            Err((field, why)) => Some(format!("{field} {why}")),
+            Err((field, why)) => Some(check::Failure::Invalid(format!("{field} {why}"))),
         };
-        if let Some(why) = why {
-            return Ok(Some(check::failed(index, &why).message));
+        if let Some(failure) = failure {
+            return Ok(Some(failure.into_wait(index).message));
         }
     }
     Ok(None)

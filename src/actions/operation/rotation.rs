@@ -11,6 +11,7 @@ use crate::actions::config::read_keychain;
 use crate::actions::credentials::{ClientConfig, write_private};
 use crate::actions::operation::new_operation;
 use crate::runtime::clock;
+use crate::runtime::git;
 use anyhow::{Context as _, Result, bail, ensure};
 use http::{Request, StatusCode};
 use ichor_certs::SecretsBundle;
@@ -155,7 +156,8 @@ impl Rotation {
         // The folder may be inside a Git repository, and the keys must not be committed.
         let gitignore = folder.join(".gitignore");
         if folder.exists() {
-            ignore_keys(&gitignore).with_context(|| format!("writing {}", gitignore.display()))?;
+            git::add_to_gitignore(&gitignore, &["secrets.yaml", "kubeconfig"])
+                .with_context(|| format!("writing {}", gitignore.display()))?;
         } else {
             write(&gitignore, "*\n")?;
         }
@@ -418,47 +420,4 @@ pub fn across_rotation(old: Client, new: Client) -> Client {
         }
     });
     Client::new(service, namespace)
-}
-
-/// Adds the files with the new keys to the `.gitignore` of a folder that may have the user's own
-/// files.
-fn ignore_keys(gitignore: &Path) -> std::io::Result<()> {
-    let mut text = match std::fs::read_to_string(gitignore) {
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => String::new(),
-        read => read?,
-    };
-    for pattern in ["/secrets.yaml", "/kubeconfig"] {
-        if text == "*\n" || text.lines().any(|line| line == pattern) {
-            continue;
-        }
-        if !text.is_empty() && !text.ends_with('\n') {
-            text.push('\n');
-        }
-        text.extend([pattern, "\n"]);
-    }
-    std::fs::write(gitignore, text)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn git_ignores_the_new_keys_in_an_existing_folder() {
-        for (before, want) in [
-            (None, "/secrets.yaml\n/kubeconfig\n"),
-            (Some("notes"), "notes\n/secrets.yaml\n/kubeconfig\n"),
-            (Some("/kubeconfig\r\n"), "/kubeconfig\r\n/secrets.yaml\n"),
-            (Some("*\n"), "*\n"),
-        ] {
-            let folder = tempfile::tempdir().expect("a folder");
-            let path = folder.path().join(".gitignore");
-            if let Some(text) = before {
-                std::fs::write(&path, text).expect("a file");
-            }
-            ignore_keys(&path).expect("the first run");
-            ignore_keys(&path).expect("the second run");
-            assert_eq!(std::fs::read_to_string(&path).expect("a file"), want);
-        }
-    }
 }

@@ -13,7 +13,7 @@ use super::outcome::Outcome;
 use super::output;
 use super::screen::{Label, Line, Screen};
 use crate::actions::credentials::{ClientConfig, Server};
-use crate::runtime::{clock, duration, file, names};
+use crate::runtime::{clock, duration, file, git, names};
 use jiff::SignedDuration;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -65,6 +65,9 @@ impl IssueArgs {
         if self.prints_file() {
             output::write(&config.text()?)?;
         } else {
+            if let Some(path) = &self.file {
+                git::keep_out(path)?;
+            }
             let merged = config.merge_into(self.file.as_deref().or(fallback_path), clock::now())?;
             let name = merged.context;
             let path = merged.path.display();

@@ -4,13 +4,16 @@
 use super::source::{SnapshotArgs, SourceArgs};
 use crate::actions::api::object;
 use crate::actions::credentials::write_private;
-use crate::actions::etcd::backup::{Saved, Source, find_backup, in_units, warnings};
+use crate::actions::etcd::backup::{
+    Saved, Source, find_backup, in_units, put_current_cas_into_bundle, warnings,
+};
 use crate::actions::text::rows::visible;
 use crate::cli::connect::KubeArgs;
 use crate::cli::objects::{self, Table, list_backups};
 use crate::cli::outcome::Outcome;
 use crate::cli::output::{self, OutputFormat};
 use crate::cli::screen::{Label, Line, Screen};
+use crate::runtime::git;
 use anyhow::{Context as _, Result, ensure};
 use ichor_core::backup::File;
 use ichor_core::backup::restored::mark_as_restored;
@@ -194,6 +197,9 @@ pub async fn download(args: &DownloadArgs) -> Result<Outcome> {
         "--file and --objects need different files"
     );
     let snapshot = args.verify.snapshot.find(&args.verify.kube).await?;
+    for path in args.file.iter().chain(&args.objects) {
+        git::keep_out(path)?;
+    }
     let mut screen = Screen::on_stdout();
     let writing_context = |path: &Path| format!("writing {}", path.display());
     if let Some(path) = &args.objects {
@@ -207,6 +213,7 @@ pub async fn download(args: &DownloadArgs) -> Result<Outcome> {
             .ok()
             .context("the objects are not JSON")?;
         mark_as_restored(&mut json);
+        put_current_cas_into_bundle(&mut json)?;
         let pretty = serde_json::to_string_pretty(&json)?;
         write_private(path, &pretty).with_context(|| writing_context(path))?;
         screen.print(&[Line::step(

@@ -12,6 +12,7 @@ use crate::cli::outcome::Outcome;
 use crate::cli::scope::{self, ClusterName};
 use crate::cli::screen::{Label, Line, Screen};
 use ichor_core::common::text::listed;
+use ichor_core::machines::accept_command;
 use ichor_crds::{Acceptance, TalosCluster};
 use kube::ResourceExt as _;
 
@@ -26,7 +27,7 @@ pub struct AcceptArgs {
     /// Change nothing, and print spec.accept, to paste into the TalosCluster's manifest.
     #[arg(long, conflicts_with = "yes")]
     print: bool,
-    /// Accept only the entries of spec.accept with this setting, such as tryAgain.
+    /// Accept only the entries of spec.accept with this setting. tryAgain and stage are accepted only in this way.
     #[arg(long, value_name = "SETTING", conflicts_with = "untested_talos")]
     only: Option<String>,
     /// Allow machines to run this untested minor release of Talos, and accept nothing else. It must be the next release after the newest that Ichor knows.
@@ -44,21 +45,25 @@ pub async fn accept(args: &AcceptArgs) -> anyhow::Result<Outcome> {
         .await?
         .name_any();
     let (cluster, mut pending) = acceptance::pending(&client, namespace, name).await?;
-    if let Some(setting) = &args.only
-        && !pending.changes.is_empty()
-    {
-        pending = pending.limited_to_setting(&cluster, setting);
-        anyhow::ensure!(
-            !pending.changes.is_empty(),
-            "no machine waits for {setting:?}. To see the other changes, run the command with --print instead of --only"
-        );
-    }
-    pending = pending.without_stage_among_others();
+    pending = pending.select(&cluster, args.only.as_deref());
     let untested_talos_entry = args.untested_talos.as_ref();
     if let Some(entry) = untested_talos_entry {
         pending = Pending::single_entry(&cluster, entry);
     }
     let mut screen = Screen::on_stderr_if(args.print);
+    let other_commands = commands_for_left_out(&cluster, &pending);
+    if pending.changes.is_empty() && !other_commands.is_empty() {
+        let (text, outcome) = match &args.only {
+            Some(setting) => (format!("no machine waits for {setting:?}"), Outcome::Failed),
+            None => (
+                "nothing was accepted, because all that waits must be named".to_owned(),
+                Outcome::Waiting,
+            ),
+        };
+        screen.print(&[Line::step(Label::Refused, visible(&text))])?;
+        screen.print(&other_commands)?;
+        return Ok(outcome);
+    }
     if pending.changes.is_empty() {
         let text = match untested_talos_entry {
             Some(entry) => format!("cluster {name} accepts Talos {} already", entry.value),
@@ -74,6 +79,7 @@ pub async fn accept(args: &AcceptArgs) -> anyhow::Result<Outcome> {
     for warning in acceptance::warnings(&client, &cluster, &pending).await {
         screen.print(&[Line::step(Label::Warning, visible(&warning))])?;
     }
+    screen.print(&other_commands)?;
     if args.print {
         Screen::on_stdout().print(&accept_field_as_yaml(&pending))?;
         return Ok(Outcome::Done);
@@ -93,6 +99,28 @@ pub async fn accept(args: &AcceptArgs) -> anyhow::Result<Outcome> {
     let text = format!("taloscluster/{name} lists the changes in spec.accept");
     screen.print(&[Line::step(Label::Done, text)])?;
     Ok(Outcome::Done)
+}
+
+/// Returns the commands that accept the changes which wait, too.
+fn commands_for_left_out(cluster: &TalosCluster, pending: &Pending) -> Vec<Line> {
+    let command = accept_command(cluster);
+    let mut texts: Vec<String> = pending
+        .left_out
+        .iter()
+        .map(|setting| match setting.as_str() {
+            Acceptance::TRY_AGAIN => format!(
+                "a change has failed. Revert it, or only if it is not the cause, send it again: {command} --only {setting}"
+            ),
+            Acceptance::STAGE => format!(
+                "only if a pending change is the repair of a control plane, stage it: {command} --only {setting}"
+            ),
+            _ => format!("for the other changes: {command}"),
+        })
+        .collect();
+    texts.sort();
+    texts.dedup();
+    let lines = texts.into_iter();
+    lines.map(|text| Line::step(Label::Waiting, text)).collect()
 }
 
 /// Lists each change with the machines that wait for it, and then the entries of `spec.accept` that

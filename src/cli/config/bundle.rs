@@ -3,7 +3,7 @@
 
 use super::args::BundleArgs;
 use crate::cli::objects::remark;
-use crate::runtime::file;
+use crate::runtime::{file, git};
 use anyhow::{Context as _, anyhow, ensure};
 use ichor_machineconfig::{Config, Keys, Secrets};
 use std::io::Write as _;
@@ -39,6 +39,7 @@ pub fn bundle(args: &BundleArgs) -> anyhow::Result<ExitCode> {
     })?;
     let secrets =
         Secrets::parse(&text).with_context(|| format!("the keys in {name} cannot be used"))?;
+    git::keep_out(out)?;
     create_private_file(out, &text).with_context(|| format!("writing {}", out.display()))?;
     remark(&format!(
         "wrote {}. It has the keys of the cluster, and is NOT ENCRYPTED",

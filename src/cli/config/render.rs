@@ -9,7 +9,7 @@ use crate::actions::etcd::offline::Offline;
 use crate::actions::machine::inspection::role_name;
 use crate::cli::connect::dialer;
 use crate::cli::objects::remark;
-use crate::runtime::file;
+use crate::runtime::{file, git};
 use anyhow::{Context as _, Result, ensure};
 use ichor_core::common::text::listed;
 use ichor_core::config::configuration::Objects;
@@ -35,7 +35,10 @@ pub(super) async fn render(args: &RenderArgs) -> Result<ExitCode> {
 
 async fn render_from_api_server(args: &RenderArgs) -> Result<()> {
     let Inputs {
-        objects, access, ..
+        objects,
+        access,
+        client,
+        ..
     } = read(&args.name, args.cluster.as_deref(), &args.common).await?;
     let secrets = access.secrets.as_ref();
     let current = match read_current(&objects, &access).await {
@@ -55,6 +58,12 @@ async fn render_from_api_server(args: &RenderArgs) -> Result<()> {
         Ok(_) => Cow::Borrowed(secrets),
         Err(_) => secrets_for_joining(secrets, std::iter::once(&objects.machine)),
     });
+    if let Some(secrets) = secrets.as_deref()
+        && args.show_secrets
+        && current.is_err()
+    {
+        Box::pin(config::refuse_failed_change(&client, &objects, secrets)).await?;
+    }
     render_and_output(args, &objects, current, secrets.as_deref())?;
     Ok(())
 }
@@ -151,7 +160,12 @@ fn render_and_output(
         Format::Yaml => config::redacted(&config, objects, current)?,
     };
     match args.file.as_deref() {
-        Some(path) if !file::is_standard_input(path) => write_configuration(path, &text)?,
+        Some(path) if !file::is_standard_input(path) => {
+            if args.show_secrets {
+                git::keep_out(path)?;
+            }
+            write_configuration(path, &text)?;
+        }
         _ => print(&text)?,
     }
     Ok(config)

@@ -116,22 +116,22 @@ impl api::PatchService for Ui {
         let (cluster, pending) = acceptance::pending(&user.client, &self.namespace, &name)
             .await
             .map_err(failed)?;
-        let pending = match request.try_again {
-            Some(true) => pending.limited_to_setting(&cluster, Acceptance::TRY_AGAIN),
-            Some(false) => pending.without_setting(Acceptance::TRY_AGAIN),
-            None => pending,
-        };
-        let pending = pending.without_stage_among_others();
-        let (danger, action) = if request.try_again == Some(true) {
-            (
+        let try_again = (request.try_again == Some(true)).then_some(Acceptance::TRY_AGAIN);
+        let only = request.only.as_deref().or(try_again);
+        let pending = pending.select(&cluster, only);
+        let (danger, action) = match only {
+            Some(Acceptance::TRY_AGAIN) => (
                 "If the change is the cause, this breaks more machines",
                 "send the failed change again",
-            )
-        } else {
-            (
+            ),
+            Some(Acceptance::STAGE) => (
+                "If the change is bad, a power cut breaks these machines",
+                "stage the change",
+            ),
+            Some(_) | None => (
                 "These changes could cut off machines",
                 "accept these changes",
-            )
+            ),
         };
         let mut dialog = Dialog::new(&pending.accept);
         // Only the review shows the warnings, so the confirming call skips their reads.
@@ -140,8 +140,15 @@ impl api::PatchService for Ui {
             dialog.review.warnings = warnings.iter().map(|text| visible(text)).collect();
         }
         if pending.changes.is_empty() {
-            dialog.review.refusal =
-                format!("No machine of cluster {name} is waiting for an acceptance.");
+            let waiting = Vec::from_iter(pending.left_out.iter().cloned());
+            dialog.review.refusal = if waiting.is_empty() {
+                format!("No machine of cluster {name} is waiting for an acceptance.")
+            } else {
+                format!(
+                    "Only {} can be accepted in cluster {name}, with the button that the overview offers.",
+                    listed(&waiting)
+                )
+            };
         }
         dialog.say(format!("{danger} of cluster {name}:"));
         let changes = pending.changes.iter().map(|(change, machines)| {

@@ -228,7 +228,7 @@ fn spec(kind: &str, raw: bool) -> Value {
                 "endpoint": "https://s3.example.com", "bucket": "etcd-snapshots", "prefix": "prod/",
                 "region": "eu-central-1", "credentialsSecretRef": {"name": BUCKET},
             }},
-            "encryption": {"recipients": ["age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"]},
+            "encryption": {"recipients": ["age1merzlw9qlkg85kqk0fr27h5k65r0v4rzyhvfqyckj2dp7043v9sqnjx4tk"]},
         }),
         "TalosStorage" => json!({
             "clusterRef": cluster,

@@ -22,7 +22,7 @@ var accepted = map[string]string{
 
 const (
 	worker    = "4c4c4544-0042-3510-8052-b4c04f463137"
-	recipient = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"
+	recipient = "age1merzlw9qlkg85kqk0fr27h5k65r0v4rzyhvfqyckj2dp7043v9sqnjx4tk"
 	csr       = `-----BEGIN CERTIFICATE REQUEST-----\n` +
 		`MIGPMEMCAQAwEDEOMAwGA1UEAwwFYWxpY2UwKjAFBgMrZXADIQBv94ROUROzCiJ5\n` +
 		`mqC06b64C8wSoJlF//LYeMkKXVfAXaAAMAUGAytlcANBAISmAIP9EUTw5EQ+F3+q\n` +

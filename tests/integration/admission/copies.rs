@@ -3,7 +3,7 @@
 use crate::admission::rules::fixtures::add_cluster;
 use crate::admission::webhook_only::accepted;
 use crate::common::{alice, world};
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use axum::routing::post;
 use axum::{Json, Router};
 use base64::Engine as _;
@@ -124,4 +124,54 @@ async fn add_label(Json(review): Json<Value>) -> Json<Value> {
             "patchType": "JSONPatch", "patch": STANDARD.encode(patch.to_string()),
         },
     }))
+}
+
+/// [old-defects-may-stay]
+#[tokio::test]
+async fn an_edited_copy_of_a_declaration_is_no_restore() -> Result<()> {
+    let admin = world().await?.plane.kubectl();
+    let volume =
+        json!({"name": "db", "diskSelector": {"match": "!system_disk"}, "maxSize": "1GiB"});
+    let target = json!({"machines": ["4c4c4544-0042-3510-8052-b4c04f463135"]});
+    for (kind, mut spec, parent, field) in [
+        (
+            "TalosConfigPatch",
+            json!({"patch": "machine: {env: {A: b}}", "target": target}),
+            "/spec/target",
+            "machines",
+        ),
+        (
+            "TalosStorage",
+            json!({"volumes": [volume], "target": target}),
+            "/spec/volumes/0",
+            "encryption",
+        ),
+    ] {
+        spec["clusterRef"] = json!({"name": "original"});
+        let file = json!({
+            "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": kind, "metadata": {"name": "original", "namespace": NAMESPACE}, "spec": spec,
+        });
+        admin.apply(&file.to_string()).await?;
+        let get = ["get", kind, "original", "-n", NAMESPACE, "-o=json"];
+        let mut copy: Value = serde_json::from_str(&admin.run(&get).await?)?;
+        copy["metadata"]["name"] = json!("copy");
+        copy["metadata"]["resourceVersion"].take();
+        copy.pointer_mut(parent).context(parent)?[field] = Value::Null;
+        let apply = ["apply", "--dry-run=server", "-f", "-"];
+        // Only the file tells a copy from a restore once the original is gone.
+        for _ in 0..2 {
+            let output = admin.pipe(&apply, &copy.to_string()).await?;
+            ensure!(!output.ok && output.err.contains(field), "{output:?}");
+            let delete = [
+                "delete",
+                kind,
+                "original",
+                "-n",
+                NAMESPACE,
+                "--ignore-not-found",
+            ];
+            admin.run(&delete).await?;
+        }
+    }
+    Ok(())
 }

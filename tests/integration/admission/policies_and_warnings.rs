@@ -467,6 +467,12 @@ pub const WARNINGS: &[(&str, &str, &str, &str)] = &[
     ),
     (
         "TalosEtcdBackup",
+        "example_key",
+        "an existing or restored backup has the recipient from the documentation of age; a new one is refused",
+        "has the key of an example, with which you cannot restore a snapshot; replace it with the output of age-keygen -y IDENTITY",
+    ),
+    (
+        "TalosEtcdBackup",
         "backup_now",
         "a backup or an export with the annotation backup-now is applied; any other applied file with it is refused",
         "… is set in an applied file, so every apply takes a snapshot. Remove it from the file and use",

@@ -352,9 +352,27 @@ async fn disks_for_volumes_are_shown_before_an_approval() -> Result<()> {
         },
     });
     admin.apply(&cluster.to_string()).await?;
+    let installing_on = |serial: &str| {
+        let text = format!(
+            "{{apiVersion: v1alpha1, kind: HostnameConfig, hostname: patched, auto: 'off'}}\n---\n\
+             {{apiVersion: v1alpha1, kind: UnattendedInstallConfig, provisioning: {{diskSelector: {{match: 'disk.serial == \"{serial}\"'}}}}}}"
+        );
+        let patch = json!({
+            "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosConfigPatch", "metadata": {"name": "own-disk", "namespace": NAMESPACE},
+            "spec": {"clusterRef": {"name": "volumes"}, "target": {"machines": [uuid]}, "patch": text},
+        });
+        patch.to_string()
+    };
+    admin.apply(&installing_on("S2")).await?;
+    let output = run(&alma, &approve, "").await?;
+    check_output(&output, 1, &["own-disk", "different installation disk"])?;
+    ensure!(spec(uuid).await?["approval"] == "Pending");
+
+    admin.apply(&installing_on("S1")).await?;
     let output = run(&alma, &approve, "").await?;
     check_output(&output, 0, &[])?;
     let words = [
+        "hostname patched from a patch",
         "storages volumes",
         "Talos may create volumes on these disks",
         "/dev/sdb (480 GB, PM883, serial S2): data",

@@ -97,7 +97,11 @@ pub fn examples() -> Result<Vec<DynamicObject>> {
     }
     let mut objects = Vec::new();
     for file in files()? {
-        let text = std::fs::read_to_string(&file)?;
+        // Admission refuses the placeholder, as it should.
+        let text = std::fs::read_to_string(&file)?.replace(
+            "age1replacewithyourpublickey",
+            "age1merzlw9qlkg85kqk0fr27h5k65r0v4rzyhvfqyckj2dp7043v9sqnjx4tk",
+        );
         for document in text.split("\n---\n") {
             let value: Value = serde_saphyr::from_str(document)
                 .with_context(|| format!("an example of {}", file.display()))?;

@@ -177,7 +177,10 @@ impl Cluster {
             Awaited::Acceptance | Awaited::Pruning | Awaited::Risk => ["cluster", "accept"],
             Awaited::Confirmation => ["operation", "confirm"],
         };
-        let command = [noun, verb, &self.site.cluster, "--yes"];
+        let mut command = vec![noun, verb, &self.site.cluster, "--yes"];
+        if awaited == Awaited::Acceptance {
+            command.extend(["--only", "tryAgain"]);
+        }
         // Admission may time out on a busy machine.
         eventually("the consent", async || {
             check_output(&run(&self.kubectl, &command, "").await?, 0, &[]).map(Some)

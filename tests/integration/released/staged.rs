@@ -1,15 +1,17 @@
 //! The changes that a release has left for a reboot. Releases up to 0.11.0 staged them at once. The current controller withdraws such a stage,
 //! unless its reboot is recorded, and sends the change again with its own reboot [send-with-reboot].
 
+use super::data;
 use super::finish::changes;
 use super::site::Machine;
-use super::stored::Cluster;
+use super::stored::{Cluster, put};
 use super::troubles::condition;
+use crate::common::ichor;
 use anyhow::{Context as _, Result, ensure};
 use ichor_crds::conditions::machine::REBOOT_REQUIRED;
 use ichor_crds::conditions::{READY, UNSAFE_TO_REBOOT};
 use ichor_ground::controller::NAMESPACE;
-use ichor_ground::{ensure_eq, eventually};
+use ichor_ground::{Controller, World, ensure_eq, eventually};
 use ichor_simulator::NodeHandle;
 use serde_json::json;
 
@@ -117,4 +119,37 @@ impl Cluster {
         !machine.is_sent
             && stored.is_ok_and(|stored| stored["status"]["reboot"]["configHash"].is_string())
     }
+}
+
+#[tokio::test]
+async fn a_paused_machine_loses_a_stage_of_0_11_0_with_its_patch() -> Result<()> {
+    let (plane, options) = World::exclusive(ichor()).await?;
+    let recording = data("stored/0fd02474/unresolved.jsonl");
+    let cluster = Box::pin(Cluster::restore(&plane, &recording)).await?;
+    for stored in cluster.of_kind("TalosCluster") {
+        let mut paused = stored.clone();
+        paused["spec"]["paused"] = json!(true);
+        put(&plane, &paused).await?;
+    }
+    let node = cluster.site.node("cp")?;
+    let running = node.config();
+    let controller = Controller::start(&plane, &options.with_watching("1s", "1h")).await?;
+    cluster.wait_for_visits("paused").await?;
+    cluster.check_stage_is_kept(&node, &cluster.header.machines["cp"])?;
+
+    let patch = &cluster.site.cluster;
+    let delete = ["delete", "talosconfigpatch", patch, "-n", NAMESPACE];
+    eventually("the deletion", async || {
+        cluster.kubectl.run(&delete).await.map(Some)
+    })
+    .await?;
+    let withdrawn = eventually("the withdrawal", async || {
+        Ok((node.persistent_config() == running).then_some(()))
+    });
+    withdrawn
+        .await
+        .map_err(|error| controller.explain(&error))?;
+    ensure!(node.config() == running, "it runs another configuration");
+    ensure_eq!(changes(&node), [APPLY]);
+    Ok(())
 }

@@ -107,24 +107,25 @@ export function reclaimAction(target: ReclaimTarget): ActionProps {
   return { label: "Reclaim (reset and add)", title: "Reclaim a machine", needs, children: <ReclaimForm {...target} /> };
 }
 
-/** Returns the action that reviews and accepts the configuration changes that wait in a cluster. */
-export function acceptAction(cluster: string): ActionProps {
-  const children = (
-    <Confirm verb="Accept" danger call={(confirmation) => api.patches.acceptChanges({ cluster, tryAgain: false, confirmation })} />
-  );
-  return { label: "Review", title: `Accept the changes of ${cluster}`, needs: ["approve talosclusters"], children };
-}
+/** The words for the two acceptances that must be named. They may break further machines, so never show them as a primary button. */
+const NAMED_ACCEPTANCES: Record<string, { label: string; verb: string } | undefined> = {
+  tryAgain: { label: "Send the failed change again", verb: "Send it again" },
+  stage: { label: "Stage the pending change", verb: "Stage it" },
+};
 
-/**
- * Returns the action that sends a failed change again. The change may break the next machine, too,
- * so never show this action as the primary button.
- */
-export function tryAgainAction(cluster: string): ActionProps {
-  const label = "Send the failed change again";
+/** Returns the action that reviews and accepts the configuration changes that wait in a cluster, or `only` those with one setting. */
+export function acceptAction(cluster: string, only = ""): ActionProps {
+  const named = NAMED_ACCEPTANCES[only];
+  const request = named ? { cluster, only } : { cluster };
   const children = (
-    <Confirm verb="Send it again" danger call={(confirmation) => api.patches.acceptChanges({ cluster, tryAgain: true, confirmation })} />
+    <Confirm verb={named?.verb ?? "Accept"} danger call={(confirmation) => api.patches.acceptChanges({ ...request, confirmation })} />
   );
-  return { label, title: label, needs: ["approve talosclusters"], children };
+  return {
+    label: named?.label ?? "Review",
+    title: named?.label ?? `Accept the changes of ${cluster}`,
+    needs: ["approve talosclusters"],
+    children,
+  };
 }
 
 function ReclaimForm({ address = "", cluster: foundBy, isOrphan = false }: ReclaimTarget): JSX.Element {

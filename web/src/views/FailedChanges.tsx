@@ -8,7 +8,7 @@ import { useLive } from "../api/live";
 import { Action } from "../components/Action";
 import { Confirm } from "../components/Confirm";
 import { Note } from "../components/Page";
-import { acceptAction, tryAgainAction } from "../dialogs/machines";
+import { acceptAction } from "../dialogs/machines";
 import { asSentence } from "../text";
 
 /**
@@ -83,7 +83,7 @@ function Remedies({ change }: { change: FailedChange }): JSX.Element {
           </Button>
         )}
         {acceptances.map(({ subject }) => (
-          <Action key={subject} {...(subject === "tryAgain" ? tryAgainAction(cluster) : acceptAction(cluster))} />
+          <Action key={subject} {...acceptAction(cluster, subject)} />
         ))}
       </div>
     </>

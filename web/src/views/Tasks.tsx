@@ -10,7 +10,7 @@ import { Action } from "../components/Action";
 import { Note, Row, Section, toneOf } from "../components/Page";
 import { isDelayed } from "../components/progress";
 import { backupAction } from "../dialogs/backup";
-import { acceptAction, tryAgainAction } from "../dialogs/machines";
+import { acceptAction } from "../dialogs/machines";
 import { defragmentAction, rebootAction, upgradeAction } from "../dialogs/operations";
 import { saveVersionsAction } from "../dialogs/versions";
 import { asSentence, formatCount, formatList, humanize, requesterOf, titleOf } from "../text";
@@ -287,7 +287,7 @@ function linkButton(href: string, label: string, subject: string): JSX.Element {
 function buttonOf({ text, dialog, subject }: Step, task: Task, cluster: Cluster): JSX.Element {
   switch (dialog) {
     case "accept":
-      return <Action {...(subject === "tryAgain" ? tryAgainAction(cluster.name) : acceptAction(cluster.name))} />;
+      return <Action {...acceptAction(cluster.name, subject)} />;
     case "addMachine":
       return linkButton("/add", "Add machine", cluster.name);
     case "backup":

@@ -19,7 +19,7 @@ use crate::review::field::FieldError;
 use crate::review::{Operation, Request, shorten};
 use crate::rules::copies::{self, ADMISSION_RECORDS};
 use crate::state::WebhookState;
-use ichor_crds::{COPIED, GROUP, REQUEST_ID, YES, is_request_id};
+use ichor_crds::{COPIED, EDITED_BY, GROUP, REQUEST_ID, YES, is_request_id};
 use serde_json::value::RawValue;
 use tokio::time::Instant;
 use tracing::field::Empty;
@@ -83,7 +83,7 @@ async fn mutate<K: AdmissionKind>(state: &WebhookState, request: Request<'_>) ->
                 // The schema in the API server and the validating webhook reject a spec that cannot be read.
                 Err(_) => json_patch::Patch::default(),
                 Ok(mut facts) => {
-                    if let Err(unknown) = mark_repeat(state, &request, &mut facts).await {
+                    if let Err(unknown) = mark_copy(state, &request, &mut facts).await {
                         let denial = Denial::from(unknown);
                         let status = denial.status(K::KIND, &facts.name);
                         return Outcome {
@@ -118,8 +118,9 @@ async fn mutate<K: AdmissionKind>(state: &WebhookState, request: Request<'_>) ->
     }
 }
 
-/// Treats a repeated request as if it had arrived with the mark of a copy [git-repeats-nothing].
-async fn mark_repeat<K: AdmissionKind>(
+/// Treats a repeated request as if it had arrived with the mark of a copy [git-repeats-nothing], and the copy of an
+/// existing declaration as a new one.
+async fn mark_copy<K: AdmissionKind>(
     state: &WebhookState,
     request: &Request<'_>,
     facts: &mut Facts<K>,
@@ -127,6 +128,9 @@ async fn mark_repeat<K: AdmissionKind>(
     let lookups = Lookups::new(&state.0, &request.user_info, &request.namespace);
     if K::is_repeated(facts, &lookups).await? {
         facts.annotations.insert(COPIED.to_owned(), YES.to_owned());
+    }
+    if facts.is_exported && K::has_original(facts, &lookups).await? {
+        facts.is_exported = false;
     }
     Ok(())
 }
@@ -158,6 +162,11 @@ pub(crate) async fn validate_request<K: AdmissionKind>(
         Ok(Objects::Other) => Ok(None),
         Ok(Objects::Object { object, old }) => {
             let facts = collect_facts::<K>(state, &request, object.as_ref(), old.as_ref());
+            let facts = facts.map(|mut facts| {
+                // The mutating webhook records an author only for an object that is not restored.
+                facts.is_exported &= facts.annotations.get(EDITED_BY) != Some(&facts.caller);
+                facts
+            });
             facts.map(Some).map_err(InvalidRequest::BadRequest)
         }
     };
@@ -412,10 +421,9 @@ fn collect_facts<K: AdmissionKind>(
             applied.retain(|key| annotations.contains_key(key) && is_new(key));
             applied
         });
-    // Like a restored object, a patch from an adoption says what machines already run.
-    let is_in_use = |object: &Stored<'_>| {
+    let is_adopted = |object: &Stored<'_>| {
         let is_patch = K::KIND == ichor_crds::TalosConfigPatch::KIND;
-        object.is_exported() || (is_patch && object.labels().contains_key(ichor_crds::ADOPTED))
+        is_patch && object.labels().contains_key(ichor_crds::ADOPTED)
     };
     let created = object.filter(|_| K::IS_ACTION && old.is_none());
     let changed = object.filter(|_| !matches!(change, Change::Metadata));
@@ -448,7 +456,7 @@ fn collect_facts<K: AdmissionKind>(
         applied_annotations: applied_annotations.unwrap_or_default(),
         blank_fields,
         old_blank_fields: compared.map_or_default(Stored::blank_fields),
-        is_restored: old.is_none() && object.is_some_and(is_in_use),
+        is_adopted: old.is_none() && object.is_some_and(is_adopted),
         is_exported: old.is_none() && object.is_some_and(Stored::is_exported),
         labels: object.map_or_default(Stored::labels),
         relabels: object

@@ -4,12 +4,14 @@
 use crate::admission::git::HANDED_OVER;
 use crate::admission::stored::Stored;
 use crate::request::{AdmissionKind, DefaultValue, Facts};
-use crate::rules::common::recorded_annotations;
+use crate::rules::common::{is_edit, recorded_annotations};
 use ichor_core::common::applied::LAST_APPLIED;
 use ichor_core::git::source::is_replaced;
+use ichor_crds::{CHANGE_CAUSE, EDITED_FIELDS};
 use json_patch::jsonptr::PointerBuf;
 use json_patch::{AddOperation, Patch, PatchOperation, RemoveOperation, ReplaceOperation};
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 
 /// The patch for `object`, which replaces `old`; `filled` has the defaults for a spec that is created or changes.
 /// `owners` replaces its managed fields.
@@ -26,6 +28,19 @@ pub(crate) fn patch<K: AdmissionKind>(
     }
     let changes = facts.spec().is_some() && !restores(object, old, &filled);
     let mut recorded = Vec::from_iter(recorded_annotations(facts, changes));
+    let cause = object.annotation(CHANGE_CAUSE);
+    let keeps_cause = cause == old.and_then(|old| old.annotation(CHANGE_CAUSE));
+    let edited = is_edit(facts, changes).then(|| {
+        let mut fields = changed_fields(object, old, &filled);
+        fields.extend((cause.is_some() && !keeps_cause).then(|| CHANGE_CAUSE.to_owned()));
+        Vec::from_iter(fields).join(",")
+    });
+    // A cause that is set afterwards is not that of the last edit.
+    let stored = old.and_then(|old| old.annotation(EDITED_FIELDS));
+    recorded.push((
+        EDITED_FIELDS,
+        edited.as_deref().or(stored.filter(|_| keeps_cause)),
+    ));
     recorded.extend(
         owners
             .as_ref()
@@ -60,12 +75,30 @@ fn drop_replaced_field<K: AdmissionKind>(
 
 /// Whether the defaults restore the stored spec: applying the same file again is not a new request.
 fn restores(object: &Stored<'_>, old: Option<&Stored<'_>>, filled: &[PatchOperation]) -> bool {
+    old.is_some() && !filled.is_empty() && changed_fields(object, old, filled).is_empty()
+}
+
+/// Returns the fields in which the spec, with its defaults, differs from the stored one.
+fn changed_fields(
+    object: &Stored<'_>,
+    old: Option<&Stored<'_>>,
+    filled: &[PatchOperation],
+) -> BTreeSet<String> {
     let value = |stored: &Stored<'_>| stored.spec::<Value>().unwrap_or_default();
-    let Some(old) = old.filter(|_| !filled.is_empty()) else {
-        return false;
-    };
-    let mut new = json!({"spec": value(object)});
-    json_patch::patch(&mut new, filled).is_ok() && new["spec"] == value(old)
+    let mut new = json!({});
+    new["spec"] = value(object);
+    // The API server refuses a request whose defaults do not apply.
+    let _ = json_patch::patch(&mut new, filled);
+    let (new, old) = (&new["spec"], &old.map_or_default(value));
+    let fields = [new, old]
+        .into_iter()
+        .filter_map(Value::as_object)
+        .flatten();
+    fields
+        .map(|(name, _)| name)
+        .filter(|name| new[name] != old[name])
+        .cloned()
+        .collect()
 }
 
 /// Sets each recorded annotation to its value, whatever the caller wrote.

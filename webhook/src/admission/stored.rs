@@ -5,6 +5,7 @@ use ichor_core::common::applied::{CLIENT_SIDE_APPLY, LAST_APPLIED, is_applied};
 use ichor_core::common::requester::CONTROLLER_MANAGER;
 use ichor_core::config::target::blank;
 use ichor_core::git::tools::{Tool, is_ichor};
+use ichor_crds::REQUESTED_BY;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ManagedFieldsEntry, ObjectMeta};
 use kube::core::DynamicObject;
@@ -85,10 +86,21 @@ impl<'a> Stored<'a> {
 
     /// Whether the caller has sent an annotation that admission writes, as a backup or an export has it. The API server
     /// records the fields of the caller before the mutating webhook adds its own.
+    ///
+    /// No export has a null field. If the file that this request applies has one, a person has edited it.
     pub(crate) fn is_exported(&self) -> bool {
-        let field = format!("\"f:{}\"", ichor_crds::REQUESTED_BY);
+        let field = format!("\"f:{REQUESTED_BY}\"");
         let managers = self.metadata.managed_fields;
-        managers.is_some_and(|it| it.get().contains(&field))
+        if !managers.is_some_and(|it| it.get().contains(&field)) {
+            return false;
+        }
+        let is_applied = self.managers().iter().any(|manager| {
+            manager.name.as_deref() == Some(CLIENT_SIDE_APPLY)
+                && manager.annotations().any(|key| key == REQUESTED_BY)
+        });
+        let file: Value = serde_json::from_str(self.annotation(LAST_APPLIED).unwrap_or_default())
+            .unwrap_or_default();
+        !(is_applied && has_null(&file["spec"]))
     }
 
     pub(crate) fn labels(&self) -> BTreeMap<String, String> {
@@ -252,6 +264,15 @@ impl<'a> Stored<'a> {
     fn managers(&self) -> Vec<Manager<'_>> {
         let managers = self.metadata.managed_fields.map_or("[]", RawValue::get);
         serde_json::from_str(managers).unwrap_or_default()
+    }
+}
+
+fn has_null(value: &Value) -> bool {
+    match value {
+        Value::Null => true,
+        Value::Array(items) => items.iter().any(has_null),
+        Value::Object(fields) => fields.values().any(has_null),
+        Value::Bool(_) | Value::Number(_) | Value::String(_) => false,
     }
 }
 

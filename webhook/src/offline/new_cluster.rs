@@ -35,7 +35,7 @@ pub fn check_new_cluster(
         blank_fields: Vec::new(),
         old_blank_fields: Vec::new(),
         origin: None,
-        is_restored: false,
+        is_adopted: false,
         is_exported: false,
         labels: BTreeMap::new(),
         relabels: false,

@@ -70,7 +70,7 @@ pub(crate) fn recorded_annotations<K: AdmissionKind>(
 }
 
 /// Whether the caller is the author of the new spec of a declaration. The author of a restored object is not known.
-fn is_edit<K: AdmissionKind>(facts: &Facts<K>, spec_changes: bool) -> bool {
+pub(crate) fn is_edit<K: AdmissionKind>(facts: &Facts<K>, spec_changes: bool) -> bool {
     K::IS_DECLARATION && spec_changes && !facts.is_exported
 }
 

@@ -2,23 +2,29 @@
 //! already has some comes from a backup or an export. Nothing else distinguishes it, because the API server gives it a new
 //! creation time and no status. A wipe that an applied file creates again is a copy, too [git-repeats-nothing].
 
+use crate::lookups::Lookups;
+use crate::ports::Selector;
 use crate::request::{AdmissionKind, Facts, Origin, Snapshot};
+use crate::review::denial::FailedLookup;
+use ichor_core::InPart;
 use ichor_core::git::repeats::WHY_COPY;
 use ichor_crds::{
-    COPIED, DECIDED_AT, DECIDED_BY, DECISION_ID, EDITED_AT, EDITED_BY, REQUEST_ID, REQUESTED_AT,
-    REQUESTED_BY, REQUESTED_BY_UID, YES,
+    COPIED, DECIDED_AT, DECIDED_BY, DECISION_ID, EDITED_AT, EDITED_BY, EDITED_FIELDS, REQUEST_ID,
+    REQUESTED_AT, REQUESTED_BY, REQUESTED_BY_UID, YES,
 };
 use jiff::Timestamp;
+use kube::ResourceExt as _;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The annotations that only admission writes.
-pub(crate) const ADMISSION_RECORDS: [&str; 10] = [
+pub(crate) const ADMISSION_RECORDS: [&str; 11] = [
     REQUESTED_BY,
     REQUESTED_BY_UID,
     REQUESTED_AT,
     EDITED_BY,
     EDITED_AT,
+    EDITED_FIELDS,
     DECIDED_BY,
     DECIDED_AT,
     DECISION_ID,
@@ -51,6 +57,20 @@ fn is_recent(written: Option<&str>, now: Option<&str>) -> bool {
     let time = |text: Option<&str>| text?.parse::<Timestamp>().ok();
     let times = time(written).zip(time(now));
     times.is_some_and(|(written, now)| now.duration_since(written).unsigned_abs() < REINVOCATION)
+}
+
+/// Whether an object with another name has the request ID that a new declaration has brought along.
+pub(crate) async fn has_original<K: AdmissionKind + InPart>(
+    facts: &Facts<K>,
+    lookups: &Lookups<'_>,
+) -> Result<bool, FailedLookup> {
+    let Some(id) = facts.annotations.get(REQUEST_ID) else {
+        return Ok(false);
+    };
+    let all = lookups.list::<K>("whether it is a copy", vec![Selector::All]);
+    Ok(all.await?.iter().any(|other| {
+        other.name_any() != facts.name && other.annotations().get(REQUEST_ID) == Some(id)
+    }))
 }
 
 /// Whether an update removes the mark, which starts the request. An update with another time comes from another file, such

@@ -18,7 +18,7 @@ const REMOTE_MAX: usize = 512;
 /// dropped.
 const READ_MAX: usize = 16 << 10;
 /// The text that is shown in place of a secret.
-const HIDDEN: &str = "(hidden)";
+pub(crate) const HIDDEN: &str = "(hidden)";
 /// The lengths of the two parts of a bootstrap token, such as `abcdef.0123456789abcdef`.
 const BOOTSTRAP_TOKEN_LENGTHS: [usize; 2] = [6, 16];
 /// A field or variable is taken for a credential if its name contains one of these words.

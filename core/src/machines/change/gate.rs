@@ -302,9 +302,9 @@ fn find_blocker<'a>(
     })
 }
 
-/// Blocks a shipment that has any part of the change that has failed on `other`, or a value at its place.
-fn failed_change_blocker(shipment: &Shipment<'_>, other: &TalosMachine) -> Option<Blocker> {
-    let last = LastChange::of(other);
+/// Returns the failed change of a machine while it holds other machines, and what has become of it.
+pub(super) fn holding_failure(machine: &TalosMachine) -> Option<(Content, &'static str)> {
+    let last = LastChange::of(machine);
     let failed = last.unproven()?.content.clone();
     let outcome = match last.state().failure() {
         Some(Failure::Undone) => "where it was undone",
@@ -314,12 +314,18 @@ fn failed_change_blocker(shipment: &Shipment<'_>, other: &TalosMachine) -> Optio
         // sections would also hold their correction.
         None if last.record.verdict() == Some(Verdict::Corrected)
             && !failed.parts().is_empty()
-            && !is_healthy(other) =>
+            && !is_healthy(machine) =>
         {
             "which has not recovered yet"
         }
         None => return None,
     };
+    Some((failed, outcome))
+}
+
+/// Blocks a shipment that has any part of the change that has failed on `other`, or a value at its place.
+fn failed_change_blocker(shipment: &Shipment<'_>, other: &TalosMachine) -> Option<Blocker> {
+    let (failed, outcome) = holding_failure(other)?;
     // The message names only the parts that the objects still have.
     let rest = if shipment.has_part_of(&failed, other.spec.role) {
         match shipment.form {

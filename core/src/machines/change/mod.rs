@@ -15,6 +15,7 @@
 
 pub(super) mod acceptance;
 mod blame;
+pub mod by_hand;
 pub mod claims;
 pub(super) mod commit;
 pub(super) mod contact;

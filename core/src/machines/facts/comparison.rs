@@ -2,8 +2,8 @@
 
 use crate::common::text::{LINE_MAX, listed, shorten};
 use crate::config::configuration::{Rendered, Update};
+use crate::config::disks::{Disk, selects_system_disk};
 use crate::config::links::Network;
-use crate::talos::disks::{Disk, selects_system_disk};
 use ichor_machineconfig::{Effect, effect};
 use std::time::Duration;
 

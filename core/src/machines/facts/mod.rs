@@ -10,6 +10,7 @@ pub(super) mod pod_network;
 
 use crate::Parsed;
 use crate::config::configuration::{Rendered, Update};
+use crate::config::disks::Disk;
 use crate::config::install_settings::InstallSettings;
 use crate::last_change::Content;
 use crate::machines::facts::comparison::{DryRun, Upkeep};
@@ -18,7 +19,6 @@ use crate::machines::facts::groups::{
 };
 use crate::talos::calls::ReadFailure;
 use crate::talos::controllers::Failed;
-use crate::talos::disks::Disk;
 use crate::talos::halt::Wait;
 use crate::talos::health::Health;
 use ichor_crds::{

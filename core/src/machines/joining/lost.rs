@@ -5,10 +5,10 @@
 //! approval would fail, and a wipe could destroy the only copy of etcd or of a volume.
 
 use crate::MachineExt as _;
+use crate::config::disks::has_installation_with_data;
 use crate::machines::Settings;
 use crate::machines::facts::Facts;
 use crate::machines::hold::Hold;
-use crate::talos::disks::has_installation_with_data;
 use crate::talos::membership::{has_joined, is_in_maintenance, ready};
 use ichor_crds::TalosMachine;
 use ichor_crds::conditions::machine::CONFIGURATION_LOST;

@@ -43,10 +43,14 @@ pub(crate) fn is_joining(machine: &TalosMachine, now: Timestamp, overdue: Durati
     applied.is_some_and(|at| elapsed(at.0, now) < overdue) && !has_joined(machine)
 }
 
-/// Whether the machine is in line for its first configuration: it was just approved, or is waiting for its turn.
+/// Whether the machine is in line for its first configuration: it was just approved, or is waiting for its turn or the end of a commit.
 pub(crate) fn is_next(machine: &TalosMachine) -> bool {
     let reason = ready(machine).map(|ready| ready.reason.as_str());
-    let waits = [reason::AWAITING_APPROVAL, reason::CLUSTER_TRANSITIONING];
+    let waits = [
+        reason::AWAITING_APPROVAL,
+        reason::CHANGE_PENDING,
+        reason::CLUSTER_TRANSITIONING,
+    ];
     let status = machine.status.as_ref();
     let seen = status.and_then(|status| status.maintenance_fingerprint.as_ref());
     let is_approved_again = reason == Some(reason::MAINTENANCE_CERTIFICATE_CHANGED)

@@ -258,6 +258,20 @@ fn wiped_control_planes_that_are_approved_together_join_one_after_the_other() {
 }
 
 #[test]
+fn a_control_plane_keeps_its_turn_while_it_waits_for_the_end_of_a_commit() {
+    let mut first = machine(1, "controlplane");
+    let condition = json!({
+        "type": READY, "status": "False", "reason": reason::CHANGE_PENDING, "message": "", "lastTransitionTime": "2026-11-01T00:00:00Z",
+    });
+    first.status = serde_json::from_value(json!({"conditions": [condition]})).expect("a status");
+    let mut second = facts(machine(2, "controlplane"), in_maintenance(2));
+    assert!(matches!(plan(&second), Plan::Configure(_)));
+    second.others.control_planes = vec![stored(first)];
+    let status = reported(&second).status;
+    assert_eq!(ready(&status).1, reason::CLUSTER_TRANSITIONING);
+}
+
+#[test]
 fn a_control_plane_keeps_its_turn_after_a_failed_installation() {
     let rows = [(1, 60, Some("node")), (2, 5, None)];
     let [mut wiped, mut failed] = rows.map(|(number, minutes, node)| {

@@ -2,8 +2,8 @@
 
 use super::upkeep::{at_delivery, joined, member, objects, outcome, reconciled, upkeep};
 use super::*;
+use crate::config::disks::Disk;
 use crate::earlier::tests::overwritten;
-use crate::talos::disks::Disk;
 use ichor_crds::RebootRecord;
 
 const FILES: &str = "machine: {files: [{op: create, path: /var/a}, {op: create, path: /var/b}]}";

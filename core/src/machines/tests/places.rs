@@ -2,8 +2,9 @@
 
 use super::gate::{judged, render, silent};
 use super::undone::sent;
-use super::upkeep::{at_delivery, joined, member, outcome};
+use super::upkeep::{at_delivery, between, joined, member, objects, outcome};
 use super::*;
+use crate::config::places::is_name_or_address;
 use crate::machines::change::places::machines_to_render;
 
 fn kubelet(field: &str, value: &str) -> String {
@@ -145,7 +146,6 @@ fn a_revert_drift_and_a_repair_for_other_control_planes_get_through() {
 #[rustfmt::skip]
 fn a_new_machine_is_held_only_by_a_place_that_the_failed_change_has_added() {
     let none = String::new;
-    let hostname = |name| format!("{{apiVersion: v1alpha1, kind: HostnameConfig, hostname: {name}}}");
     for (what, before, after, first, want) in [
         ("a new setting", none(), kubelet("a", "one"), kubelet("a", "two"), true),
         ("another setting", none(), kubelet("a", "one"), kubelet("b", "two"), false),
@@ -153,7 +153,6 @@ fn a_new_machine_is_held_only_by_a_place_that_the_failed_change_has_added() {
         ("a new item", none(), names("one"), names("two"), true),
         ("an item that all machines have", names("all"), names("all, one"), names("all"), false),
         ("an edited item", names("a"), names("b"), names("c"), false),
-        ("a host name", none(), hostname("one"), hostname("two"), false),
         ("an address", none(), address("10.9.0.1"), address("10.9.0.2"), false),
         ("an edited address", address("10.9.0.3"), address("10.9.0.1"), address("10.9.0.2"), false),
     ] {
@@ -167,4 +166,13 @@ fn a_new_machine_is_held_only_by_a_place_that_the_failed_change_has_added() {
         let new = beside(new, other, &after);
         assert_eq!(!matches!(plan(&new), Plan::Configure(_)), want, "{what}");
     }
+}
+
+#[test]
+fn a_host_name_holds_no_new_machine() {
+    let runs = objects(&joined("worker"), "");
+    let mut wanted = objects(&joined("worker"), "");
+    wanted.machine.spec.hostname = Some("other".to_owned());
+    let parts = between(&runs, &wanted).parts;
+    assert!(!parts.is_empty() && parts.iter().all(is_name_or_address));
 }

@@ -3,11 +3,11 @@
 use super::declaration::{Kind, Scope, Verb};
 use super::{Cluster, Planner, rollout, with_drain};
 use crate::common::text::namespace_flag;
+use crate::config::disks::BEFORE_GIVING_AWAY;
 use crate::operations::steps::Step::{
     self, DeleteMachine, DeleteNode, Drain, Evacuate, LeaveEtcd, PowerOff, Reboot, Reset,
 };
 use crate::operations::steps::{Terms, volumes};
-use crate::talos::disks::BEFORE_GIVING_AWAY;
 use ichor_crds::{MachineOperationStatus, NodeOperation, TalosMachine};
 
 pub(super) const BLOCK: &str = "node";

@@ -9,6 +9,7 @@ use crate::talos::halt::Wait;
 use cel::parser::Parser;
 use cel::{Context, ExecutionError, IdedExpr};
 use ichor_crds::conditions::machine::HEALTH_CHECK_FAILED;
+use ichor_crds::conditions::operation::HEALTH_CHECK_INVALID;
 use ichor_crds::text::bounded;
 use ichor_crds::{HealthCheck, is_object_name};
 use serde_json::Value;
@@ -48,6 +49,28 @@ pub struct Check<'a> {
     expression: IdedExpr,
 }
 
+/// Why a check does not pass.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Failure {
+    /// The objects are not as the check wants them, or were not read. Time may change that.
+    Unmet(String),
+    /// The check cannot be evaluated, so a person must correct it.
+    Invalid(String),
+}
+
+impl Failure {
+    /// Returns the wait that a rollout reports while `spec.healthChecks[index]` does not pass.
+    pub fn into_wait(self, index: usize) -> Wait {
+        let (why, cause) = match self {
+            Self::Unmet(why) => (why, HEALTH_CHECK_FAILED),
+            Self::Invalid(why) => (why, HEALTH_CHECK_INVALID),
+        };
+        let message =
+            format!("spec.healthChecks[{index}] of the TalosCluster does not pass: {why}");
+        Wait::new(HEALTH_CHECK_FAILED, shorten(&message, LINE_MAX)).because(cause)
+    }
+}
+
 impl<'a> Check<'a> {
     /// Validates and compiles a check. The error contains the name of the invalid field and the
     /// problem.
@@ -84,27 +107,48 @@ impl<'a> Check<'a> {
         Ok(Self { spec, expression })
     }
 
+    /// Returns why the expression cannot be evaluated, if it has a variable that is neither `object`
+    /// nor that of a loop. [`Self::new`] allows this, because a stored check may never reach that variable.
+    pub fn unknown_variable(&self) -> Option<String> {
+        let source = &self.spec.expression;
+        let is_of_loop = |name: &str| {
+            let arguments = source.split('(').skip(1);
+            let mut calls = called_names(source).into_iter().zip(arguments);
+            calls.any(|(called, arguments)| {
+                LOOPS.contains(&called) && arguments.split(',').next().map(str::trim) == Some(name)
+            })
+        };
+        let references = self.expression.references();
+        let mut names = references.variables();
+        // The names that the parser adds begin with a sign.
+        names.retain(|name| *name != "object" && !name.starts_with('@') && !is_of_loop(name));
+        names.into_iter().min().map(describe_unknown_variable)
+    }
+
     /// Returns why an object does not pass the check, or `None` if it passes.
-    pub fn problem(&self, object: &Value) -> Option<String> {
+    pub fn problem(&self, object: &Value) -> Option<Failure> {
         let result = with_stack(|| {
             let mut context = Context::default();
             context.add_variable_from_value("object", to_cel(object));
             context.resolve(&self.expression)
         });
-        let why = match result {
+        let (failure, why): (fn(String) -> Failure, String) = match result {
             Some(Ok(cel::Value::Bool(true))) => return None,
-            Some(Ok(cel::Value::Bool(false))) => "is false".to_owned(),
-            Some(Ok(_)) => "is neither true nor false".to_owned(),
+            Some(Ok(cel::Value::Bool(false))) => (Failure::Unmet, "is false".to_owned()),
+            Some(Ok(_)) => (Failure::Invalid, "is neither true nor false".to_owned()),
             // Show the key only if the user wrote it. A computed key may be a value of the object.
             Some(Err(ExecutionError::NoSuchKey(key)))
                 if self.spec.expression.contains(key.as_str()) =>
             {
-                format!("needs the missing field {key}")
+                (Failure::Unmet, format!("needs the missing field {key}"))
             }
             Some(Err(ExecutionError::UndeclaredReference(name))) => {
-                format!("uses the unknown variable {name}; to read a field, write object.{name}")
+                (Failure::Invalid, describe_unknown_variable(&name))
             }
-            _ => "cannot be evaluated with the types of its fields".to_owned(),
+            Some(Err(_)) | None => (
+                Failure::Invalid,
+                "cannot be evaluated with the types of its fields".to_owned(),
+            ),
         };
         let names: Vec<String> = ["namespace", "name"]
             .into_iter()
@@ -113,17 +157,13 @@ impl<'a> Check<'a> {
             .collect();
         let kind = &self.spec.kind;
         let expression = &self.spec.expression;
-        Some(format!(
-            "for {kind} {}, {expression} {why}",
-            names.join("/")
-        ))
+        let names = names.join("/");
+        Some(failure(format!("for {kind} {names}, {expression} {why}")))
     }
 }
 
-/// Returns the wait that a rollout reports while `spec.healthChecks[index]` does not pass.
-pub fn failed(index: usize, why: &str) -> Wait {
-    let message = format!("spec.healthChecks[{index}] of the TalosCluster does not pass: {why}");
-    Wait::new(HEALTH_CHECK_FAILED, shorten(&message, LINE_MAX))
+fn describe_unknown_variable(name: &str) -> String {
+    format!("uses the unknown variable {name}; to read a field, write object.{name}")
 }
 
 /// Parses an expression, and rejects it if it could be too costly, calls an unknown function, or
@@ -201,6 +241,23 @@ mod tests {
     }
 
     #[test]
+    fn only_the_object_and_the_variables_of_loops_are_known() {
+        for (expression, want) in [
+            ("object.spec.x && status.y", Some("status")),
+            ("true || object.a == Ready", Some("Ready")),
+            ("has(status.y) && object.a", Some("status")),
+            ("object.items.all(item, item.ok && other.ok)", Some("other")),
+            ("object.items.all( a , a.list.exists(b, b == a.x))", None),
+            ("size(object.items.filter(a, a.ok)) == 1", None),
+            ("object.status.phase == 'status'", None),
+        ] {
+            let spec = ceph(expression);
+            let found = Check::new(&spec).expect(expression).unknown_variable();
+            assert_eq!(found, want.map(describe_unknown_variable), "{expression}");
+        }
+    }
+
+    #[test]
     fn a_check_names_its_problem_without_a_value() {
         let object = json!({
             "metadata": {"namespace": "rook", "name": "main"},
@@ -244,7 +301,10 @@ mod tests {
                 want.is_some(),
                 "{expression}: {problem:?}"
             );
-            for (problem, want) in problem.iter().zip(want) {
+            for (failure, want) in problem.iter().zip(want) {
+                let (Failure::Unmet(problem) | Failure::Invalid(problem)) = failure;
+                let may_pass = want == "is false" || want.contains("missing");
+                assert_eq!(matches!(failure, Failure::Unmet(_)), may_pass, "{problem}");
                 assert!(
                     problem.starts_with("for CephCluster rook/main, "),
                     "{problem}"

@@ -135,7 +135,7 @@ impl Inventory {
                 return self.failed_change_row(machine);
             }
             _ if needs_person && machine.awaits == Awaits::Acceptance => {
-                return self.acceptance_row(cluster);
+                return self.awaited_acceptance_row(machine);
             }
             reason::REBOOT_REQUIRED if self.is_staged_beside_sick_member(name, machine) => {
                 Step::say(RESTART_BY_HAND)

@@ -12,8 +12,8 @@ use crate::overview::machine::UNREACHABLE;
 use crate::overview::operation::{self, State};
 use crate::overview::{Step, sentences};
 use ichor_crds::conditions::operation::{
-    CLUSTER_PAUSED, MACHINE_PAUSED, MACHINE_RESTARTS, MEMBER_UNHEALTHY, NO_WINDOW,
-    TWO_CONTROL_PLANES,
+    CLUSTER_PAUSED, HEALTH_CHECK_INVALID, MACHINE_PAUSED, MACHINE_RESTARTS, MEMBER_UNHEALTHY,
+    NO_WINDOW, TWO_CONTROL_PLANES,
 };
 use ichor_crds::conditions::reclaim::KUBERNETES_UNAVAILABLE;
 use ichor_crds::conditions::{PULL_KEEPS_FAILING, machine as reason};
@@ -176,6 +176,9 @@ fn impasse_row(cause: &str, object: &TalosOperation) -> Vec<Step> {
         reason::HEALTH_CHECK_FAILED => repair(
             "Unless it is still recovering, repair what the message names, or correct the check",
         ),
+        HEALTH_CHECK_INVALID => {
+            repair("Correct the check in spec.healthChecks of the TalosCluster")
+        }
         UNREACHABLE => repair("The machine is unreachable, so check its power and its console"),
         _ => repair(FIX_THE_CAUSE),
     }]

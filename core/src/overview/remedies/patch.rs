@@ -46,7 +46,7 @@ impl Inventory {
             )));
         }
         if machine.awaits == Awaits::Acceptance {
-            steps.extend(self.acceptance_row(&machine.cluster));
+            steps.extend(self.awaited_acceptance_row(machine));
         } else if members().any(|member| member.offers_try_again) {
             let again = format!(
                 "cluster accept {} --only {}",
@@ -59,6 +59,21 @@ impl Inventory {
             );
         }
         steps
+    }
+
+    /// Returns the steps for the acceptance that a machine waits for.
+    pub(super) fn awaited_acceptance_row(&self, machine: &MachineDigest) -> Vec<Step> {
+        if !machine.offers_stage {
+            return self.acceptance_row(&machine.cluster);
+        }
+        let command = format!(
+            "cluster accept {} --only {}",
+            machine.cluster,
+            Acceptance::STAGE
+        );
+        let text =
+            "Only if the pending change is the repair, stage it, and then restart the machine";
+        vec![Step::ichor(text, command).opens(Dialog::Stage)]
     }
 
     /// Returns the steps for a change that needs an acceptance in cluster `name`. If all patches

@@ -200,6 +200,7 @@ pub fn plan(input: &Input<'_>) -> Result<Plan, Vec<Blocked>> {
         cluster,
         mut patches,
         mut notes,
+        ..
     } = own::convert_files(input, &renderer, cluster, &members);
     // Render with the user's files from here on, so that only the remaining settings are derived.
     let files: Vec<_> = patches.iter().map(Derived::with_text).collect();

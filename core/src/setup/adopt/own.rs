@@ -6,10 +6,11 @@ use super::render::Renderer;
 use super::secrecy::{self, Reason, SecretText};
 use super::topics::{self, Reach};
 use super::{Input, Member};
+use crate::MachineExt as _;
 use crate::config::configuration::Objects;
 use crate::config::patch_text::contract_of;
 use crate::config::tested::TestedPatches;
-use ichor_crds::{PatchSecretRef, TalosCluster};
+use ichor_crds::{PatchSecretRef, TalosCluster, TalosClusterSpec};
 use ichor_machineconfig::{Config, Difference, Patch, Setting, derive, diff};
 use kube::ResourceExt;
 use std::collections::{BTreeSet, HashSet};
@@ -36,38 +37,55 @@ struct Candidate<'a> {
 
 /// The patches made from the files.
 pub(super) struct FilePatches {
-    /// The cluster for which the patches were checked. It may have lost `spec.certSANs`.
+    /// The cluster for which the patches were checked. Its spec may have lost a field.
     pub cluster: TalosCluster,
     pub patches: Vec<Derived>,
     /// A note for each file that is left out.
     pub notes: Vec<String>,
+    /// The number of deletions in the patches that find nothing to delete on a control plane.
+    skipped_deletions: usize,
 }
 
-/// Turns as many files as possible into patches.
+/// Each function takes a field out of the cluster's spec that a file may set, too.
 ///
-/// A patch appends to a list. A file that sets `certSANs` would therefore repeat the names in the
-/// spec of the cluster, and match no machine. So if a file is left out and the adoption writes the
-/// cluster, the files are tried again without those names in the spec.
+/// A patch appends to a list, so a file with `certSANs` would repeat the names in the spec, and match no
+/// machine. A file that deletes the taint of control planes, or Flannel, would find nothing to delete.
+const RETRACTIONS: [fn(&mut TalosClusterSpec); 3] = [
+    |spec| spec.cert_sans.clear(),
+    |spec| spec.allow_scheduling_on_control_planes = None,
+    |spec| spec.cni = None,
+];
+
+/// Turns as many files as possible into patches. If the adoption writes the cluster, its spec gives up each
+/// field that gets in the way of a file.
 pub(super) fn convert_files(
     input: &Input<'_>,
     renderer: &Renderer<'_>,
     cluster: TalosCluster,
     members: &[&Member],
 ) -> FilePatches {
-    let kept = convert_with_spec(input, renderer, cluster, members);
-    if kept.notes.is_empty()
-        || kept.cluster.spec.cert_sans.is_empty()
-        || input.fixed_cluster().is_some()
-    {
-        return kept;
+    let mut best = convert_with_spec(input, renderer, cluster, members);
+    for retract in RETRACTIONS {
+        let mut cluster = best.cluster.clone();
+        retract(&mut cluster.spec);
+        if best.misfits() == (0, 0)
+            || cluster.spec == best.cluster.spec
+            || input.fixed_cluster().is_some()
+        {
+            continue;
+        }
+        let other = convert_with_spec(input, renderer, cluster, members);
+        if other.misfits() < best.misfits() {
+            best = other;
+        }
     }
-    let mut without_sans = kept.cluster.clone();
-    without_sans.spec.cert_sans.clear();
-    let other = convert_with_spec(input, renderer, without_sans, members);
-    if other.notes.len() < kept.notes.len() {
-        other
-    } else {
-        kept
+    best
+}
+
+impl FilePatches {
+    /// Returns how many files are left out, and how many deletions are skipped.
+    fn misfits(&self) -> (usize, usize) {
+        (self.notes.len(), self.skipped_deletions)
     }
 }
 
@@ -117,10 +135,15 @@ fn convert_with_spec(
             Err(why) => notes.push(format!("{} is not kept: {why}", file.path)),
         }
     }
+    let mut candidates = converter.candidates.iter();
+    let skipped_deletions = candidates
+        .find(|candidate| candidate.objects.machine.is_control_plane())
+        .map_or(0, |it| it.objects.count_skipped_deletions(input.secrets));
     FilePatches {
         cluster,
         patches: kept,
         notes,
+        skipped_deletions,
     }
 }
 

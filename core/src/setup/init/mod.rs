@@ -6,9 +6,9 @@
 mod tests;
 
 use crate::config::claims::{Claim, Usage};
+use crate::config::disks::{self, Disk};
 use crate::config::image::{Source, first_installer};
 use crate::machines::is_same;
-use crate::talos::disks::{self, Disk};
 use crate::talos::health::Etcd;
 use ichor_crds::{Hardware, MachineIdentity, MachineRole, TalosClusterSpec, TalosMachine};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;

@@ -67,13 +67,18 @@ fn assert_found(found: &[String], want: &[(&str, &str)]) {
 }
 
 #[tokio::test]
-async fn the_examples_have_no_errors() {
+async fn the_only_errors_of_the_examples_are_their_placeholders_for_a_key() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("manifests");
     let sources = read(&[folder.join("examples"), folder.join("gitops")]).expect("files");
     let report = validate(&sources, Settings::new("ichor-system"))
         .await
         .expect("a report");
-    assert_eq!(report.count(Severity::Error), 0, "{report:#?}");
+    let errors = report
+        .findings
+        .iter()
+        .filter(|it| it.severity == Severity::Error);
+    let are_about_keys: Vec<_> = errors.map(|it| it.text.contains("age-keygen")).collect();
+    assert_eq!(are_about_keys, [true; 2], "{report:#?}");
     assert!(report.objects > 15, "{report:#?}");
 }
 
@@ -99,6 +104,8 @@ async fn each_mistake_is_reported_at_its_line() {
         ("servers: [time.example.com]", "servers:\n        - time.example.com\n        -", &[("patch:13 Warning", "empty list item in line 13")]),
         ("ichor.maesh.dev/v1alpha1\nkind: TalosConfigPatch", "v1alpha1\nkind: TalosConfigPach", &[("patch:3 Error", "apiVersion"), ("patch:4 Error", "did you mean")]),
         ("  bootstrap", "  network: {podSubnets: ['::ffff:10.9.0.0/112']}\n  bootstrap", &[("cluster:10 Error", "podSubnets")]),
+        ("  bootstrap", "  versionContract: v1.99\n  bootstrap", &[("cluster:10 Error", "versionContract")]),
+        ("  bootstrap", "  healthChecks: [{apiVersion: v1, kind: Node, expression: object.spec.x && status.y}]\n  bootstrap", &[("cluster:10 Error", "unknown variable status")]),
         ("  bootstrap", "\tbootstrap", &[("cluster:9 Error", "tabs")]),
         ("uuid: 4c4c", "uuid: 4C4C", &[("machine:1 Error", "must be equal"), ("machine:7 Error", "spec.identity.uuid: must be a lower-case UUID")]),
         ("  hostname", "  hostnam", &[("machine:10 Error", "did you mean \"hostname\"?")]),

@@ -16,7 +16,7 @@ pub use new::{ChosenBucket, NewBackup};
 pub use preflight::try_restore;
 pub use recovery::Recovery;
 pub use request::Request as RecoveryRequest;
-pub use saved::{MissingBundle, Saved};
+pub use saved::{MissingBundle, Saved, put_current_cas_into_bundle};
 pub use source::{Location, Source, Url};
 
 use crate::actions::api::error::{ActionError, bounded};

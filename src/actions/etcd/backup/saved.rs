@@ -15,6 +15,7 @@ use ichor_crds::{
 };
 use ichor_machineconfig::Secrets;
 use ichor_webhook::patch_text;
+use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt as _;
 use serde_json::Value;
@@ -201,6 +202,25 @@ fn stored_bundle(cluster: &TalosCluster, secrets: &[Secret]) -> Result<Option<Ve
         .bundle(cluster.rotated_cas())
         .context("the objects lack a rotated CA; add --bundle FILE")
         .map(Some)
+}
+
+/// Gives the secrets bundle in the `List` of a snapshot the CAs that the cluster used. The status that
+/// records a rotation is lost when the objects are created again.
+pub fn put_current_cas_into_bundle(list: &mut Value) -> Result<()> {
+    let Some(Value::Array(objects)) = list.get_mut("items") else {
+        return Ok(());
+    };
+    let cluster = select_cluster(objects, None)?;
+    let Some(bundle) = stored_bundle(&cluster, &of_kind(objects.iter(), "Secret")?)? else {
+        return Ok(());
+    };
+    let name = &cluster.spec.secrets_bundle_ref.name;
+    for object in objects {
+        if object["kind"] == "Secret" && object["metadata"]["name"] == *name {
+            object["data"][BUNDLE_KEY] = serde_json::to_value(ByteString(bundle.clone()))?;
+        }
+    }
+    Ok(())
 }
 
 /// Returns `bundle` with added trust in the CAs of the `older` bundle. Machines may still use the

@@ -8,11 +8,11 @@ use crate::actions::config::{ConfigError, read_additions, render};
 use crate::actions::text::rows::{Row, list};
 use ichor_core::config::claims::patched_addresses;
 use ichor_core::config::configuration::{Objects, install_image};
+use ichor_core::config::disks::{Disk, may_match};
 use ichor_core::config::image::LostExtensions;
 use ichor_core::config::patch_text::is_unread;
-use ichor_core::talos::disks::{Disk, may_match};
 use ichor_crds::{HardwareDisk, TalosCluster, TalosMachine};
-use ichor_machineconfig::Config;
+use ichor_machineconfig::{Config, Secrets, network};
 use kube::{Api, Client, ResourceExt};
 
 /// How Talos is installed on an approved machine.
@@ -33,6 +33,8 @@ pub struct Additions {
     pub storages: Vec<String>,
     /// The static addresses that those patches set.
     pub addresses: Vec<String>,
+    /// The host name, if a patch sets it.
+    pub hostname: Option<String>,
     /// Disks on which Talos may create volumes because of them.
     pub disks: Vec<VolumeDisk>,
     /// The extensions of the booted image that the installer lacks.
@@ -88,6 +90,7 @@ impl Installation {
             storages,
         };
         let config = render(&objects, None, None)?;
+        objects.refuse_other_disk(&config, &Secrets::placeholders("unknown"))?;
         let patched_image = install_image(&config).filter(|image| {
             let mut patches = objects.patches.iter();
             patches.any(|patch| patch.spec.patch.contains(image))
@@ -168,6 +171,9 @@ impl Additions {
             addresses: addresses
                 .map(|address| objects.concealed().message(&address.to_string()))
                 .collect(),
+            hostname: network::hostname(config)
+                .filter(|name| objects.machine.spec.hostname.as_deref() != Some(name))
+                .map(|name| objects.concealed().message(name)),
             patches: [names(&objects.patches), unread].concat(),
             storages: names(&objects.storages),
             disks: volume_disks(config, &objects.machine, disk),
@@ -297,6 +303,7 @@ mod tests {
         let none = Installation::ByIchor(Additions::default());
         let some = Installation::ByIchor(Additions {
             addresses: Vec::new(),
+            hostname: None,
             patches: vec!["registry".to_owned(), "sysctls".to_owned()],
             storages: vec!["fast".to_owned()],
             disks: volumes,

@@ -2,8 +2,8 @@
 
 use crate::actions::text::rows::{visible, volume};
 use ichor_core::common::text::namespace_flag;
+use ichor_core::config::disks::{self, Disk};
 use ichor_core::machines::lost_configuration_message;
-use ichor_core::talos::disks::{self, Disk};
 use ichor_core::talos::installation::link_with_current_mac;
 use ichor_crds::text::escape_lines;
 use ichor_crds::{

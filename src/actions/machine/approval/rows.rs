@@ -12,6 +12,8 @@ use serde_json::json;
 
 /// The label of the row with the approved addresses.
 const NETWORK_LABEL: &str = "network";
+/// The label of the row with the host name.
+const HOSTNAME_LABEL: &str = "hostname";
 
 /// The machine with its links and disks.
 pub fn hardware_rows(machine: &TalosMachine) -> Vec<Row> {
@@ -102,6 +104,15 @@ impl Approval {
                 ),
             );
         }
+        if let Installation::ByIchor(additions) = installation
+            && let Some(hostname) = &additions.hostname
+            && let Some(shown) = rows.iter_mut().find(|shown| shown.label == HOSTNAME_LABEL)
+        {
+            *shown = row(
+                HOSTNAME_LABEL,
+                format!("{} from a patch", visible(hostname)),
+            );
+        }
         rows.extend(installation.rows());
         let lost = installation.lost_extensions();
         rows.extend(lost.map(|lost| self.loss_row(machine, lost)));
@@ -158,7 +169,7 @@ impl Approval {
         let mut rows = vec![
             row("role", format!("{role}, cluster {cluster}")),
             row(
-                "hostname",
+                HOSTNAME_LABEL,
                 hostname.unwrap_or_else(|| "chosen by Talos".to_owned()),
             ),
             row(NETWORK_LABEL, network(spec.network.as_ref())),

@@ -3,7 +3,7 @@
 
 use crate::actions::api::error::ActionError;
 use crate::actions::api::object::merge;
-use ichor_core::talos::disks::MAY_BE_READ;
+use ichor_core::config::disks::MAY_BE_READ;
 use ichor_crds::text::escape;
 use ichor_crds::{MachineReclaim, ReclaimInspection, SystemUuid};
 use kube::Client;

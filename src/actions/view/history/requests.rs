@@ -207,7 +207,10 @@ fn request(kind: Kind, object: &impl ResourceExt, title: String, outcome: &str) 
     Some(Entry {
         users: Vec::from_iter(user_name(metadata)),
         author: Requester::of(metadata).map(Requester::in_words),
-        cause: object.annotations().get(CHANGE_CAUSE).cloned(),
+        cause: object
+            .annotations()
+            .get(CHANGE_CAUSE)
+            .and_then(|note| ichor_core::history::public_note(note)),
         decision: Stamp::of_decision(metadata).map(|stamp| Decision {
             by: stamp.by.to_owned(),
             at: stamp.at,

@@ -4,10 +4,10 @@ use super::{Plan, Question};
 use crate::actions::operation::NodeRequest;
 use crate::actions::view::{READY_LABEL, machine_view};
 use crate::runtime::clock;
+use ichor_core::config::disks::MAY_BE_READ;
 use ichor_core::machines::is_known_not_to_boot;
 use ichor_core::operations::remove_if_gone;
 use ichor_core::overview::Inventory;
-use ichor_core::talos::disks::MAY_BE_READ;
 use ichor_crds::{OperationKind, TalosMachine, TalosOperation};
 
 /// The effect of an operation on its machine.

@@ -63,7 +63,7 @@ pub fn example(kind: &str) -> Value {
             json!({
                 "clusterRef": {"name": "prod"}, "schedule": "0 3 * * *", "timeZone": "Europe/Berlin",
                 "destination": {"volume": {"claimName": "backups"}}, "retention": {"count": 14},
-                "encryption": {"recipients": ["age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"]},
+                "encryption": {"recipients": ["age1merzlw9qlkg85kqk0fr27h5k65r0v4rzyhvfqyckj2dp7043v9sqnjx4tk"]},
             }),
         ),
         "TalosStorage" => (

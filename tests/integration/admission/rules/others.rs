@@ -235,7 +235,7 @@ fn backups() -> Vec<Row> {
             "the recipients for which snapshots are encrypted must be valid age public keys",
             as_is(),
             create(
-                json!({"encryption": {"recipients": ["age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8q"]}}),
+                json!({"encryption": {"recipients": ["age1merzlw9qlkg85kqk0fr27h5k65r0v4rzyhvfqyckj2dp7043v9sqnjx4tq"]}}),
             ),
             "is not a valid age public key; use the output of age-keygen -y IDENTITY",
         ),

@@ -565,6 +565,39 @@ async fn a_restore_between_the_two_cas_takes_each_from_the_right_bundle() -> Res
     home.have_only("new/secrets.yaml")
 }
 
+/// A new installation has no status that records the rotation.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_objects_of_a_snapshot_reach_the_machines_after_a_rotation() -> Result<()> {
+    let mut home = Home::start(&[ExistingMachine::new("cp-1", "v1.14", "v1.14.0", &[])]).await?;
+    home.ok("ichor cluster rotate-ca home --talos --yes --out new")
+        .await?;
+    home.completed().await?;
+    home.ok("ichor backup now home").await?;
+    let from = format!("{}/backups/prod --ca-file ca.crt", home.desk.s3.endpoint);
+    home.ok(&format!(
+        "git init -q . && ichor backup download --from {from} --identity key.txt --objects objects.json && git check-ignore objects.json"
+    ))
+    .await?;
+    home.world.controller.kill().await?;
+    let node = home.node("cp-1")?;
+    node.forget_calls();
+
+    let world = World::start_with(ichor(), &[("--machine-watch-interval", "1s")]).await?;
+    let kubectl = world.plane.kubectl();
+    let objects = std::fs::read_to_string(home.desk.path("objects.json"))?;
+    check_output(
+        &kubectl.pipe(&["create", "-f", "-"], &objects).await?,
+        0,
+        &[],
+    )?;
+    let reason = r#"--for=jsonpath={.status.conditions[?(@.type=="Ready")].reason}=Converged"#;
+    let wait = ["wait", "talosmachines", "--all", "-n", NAMESPACE, reason];
+    let reached = eventually("the machine", async || kubectl.run(&wait).await.map(Some));
+    reached.await.map_err(|it| world.controller.explain(&it))?;
+    ensure_eq!(node.applies(), []);
+    home.have_only("new/secrets.yaml")
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_controller_restores_a_snapshot_from_before_a_rotation() -> Result<()> {
     let flags = [

@@ -127,7 +127,7 @@ fn destinations() -> Vec<Case> {
             "nightly",
             "must be public keys of age, such as age1...; keep identities (AGE-SECRET-KEY-...) private",
             json!({"encryption": {"recipients": ["AGE-SECRET-KEY-1QQQ"]}}),
-            json!({"encryption": {"recipients": ["age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"]}}),
+            json!({"encryption": {"recipients": ["age1merzlw9qlkg85kqk0fr27h5k65r0v4rzyhvfqyckj2dp7043v9sqnjx4tk"]}}),
         ),
     ]
 }

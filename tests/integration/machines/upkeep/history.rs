@@ -65,11 +65,28 @@ async fn the_history_outlives_the_events_and_the_controller() -> Result<()> {
     ensure_eq!(added["machines"][1]["hostname"], "past-cp");
 
     let unusable = "{apiVersion: v1alpha1, kind: KubeletConfig, config: {maxPods: hunter7}}";
-    bob.apply(&patch(&format!("{good}\n---\n{unusable}"), None))
-        .await?;
+    // Bob's edit keeps the annotation of Alice.
+    bob.apply(&patch(
+        &format!("{good}\n---\n{unusable}"),
+        Some("ticket 7"),
+    ))
+    .await?;
     let failed = newest(&bob, "Patch tuning edited", "Failed").await?;
     ensure_eq!(failed["users"], json!(["bob"]));
-    alice.apply(&patch(&good, None)).await?;
+    ensure!(!failed.to_string().contains("ticket"), "{failed}");
+    let revert = json!({"spec": {"patch": format!("{good} # password: hunter8")}}).to_string();
+    let recorded = [
+        "patch",
+        "talosconfigpatch",
+        "tuning",
+        "-n",
+        NAMESPACE,
+        "--type=merge",
+        "--record",
+        "-p",
+        &revert,
+    ];
+    alice.run(&recorded).await?;
     newest(&alice, "Patch tuning edited", "Applied").await?;
 
     let worker = cluster.fleet.node(WORKER)?;

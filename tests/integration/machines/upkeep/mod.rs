@@ -15,6 +15,7 @@ mod history;
 mod late;
 mod mistakes;
 mod pending;
+mod places;
 mod readiness;
 mod reasons;
 mod removal;
@@ -451,6 +452,10 @@ async fn a_machine_is_followed_through_its_node() -> Result<()> {
     ensure!(stored.spec.hostname.is_none(), "it has a host name");
     let registered = stored.status.unwrap_or_default().node_name;
     ensure_eq!(registered.as_deref(), Some(worker.name()));
+    let kubectl = ground().await?.plane.kubectl();
+    let get = ["get", "talosmachine", worker.uuid(), "-n", NAMESPACE];
+    let row = kubectl.run(&get).await?;
+    ensure!(row.contains(worker.name()), "{row}");
     let declared = worker.address().to_string();
     // ::1 is the only IPv6 loopback address. Other suites use it as well, so the machine leaves it soon.
     for address in [IpAddr::V6(Ipv6Addr::LOCALHOST), Subnet::claim()?.address(7)] {

@@ -1,9 +1,10 @@
 //! Tests that a change which needs a reboot reaches the disk of a machine only with that reboot [send-with-reboot].
 
 use super::mistakes::sent;
-use super::reasons::{NAME, PATCH, create, objects, start};
+use super::reasons::{NAME, PATCH, create, objects, start, wait_for_readings};
 use super::requests::Operation;
 use super::{has, registered_in, set_spec};
+use crate::cli::terminal::check_output;
 use crate::common;
 use crate::machines::{NewCluster, ground};
 use anyhow::{Context as _, Result, ensure};
@@ -233,7 +234,9 @@ async fn an_accepted_stage_is_saved_on_all_machines_until_its_change_fails() -> 
         cluster.wait_for_message(node, "let Ichor stage it").await?;
         check_nothing_staged(node)?;
     }
-    let accepted = cluster.accept(&["--yes"], "").await?;
+    let unnamed = cluster.accept(&["--yes"], "").await?;
+    check_output(&unnamed, 3, &["cluster accept saved --only stage"])?;
+    let accepted = cluster.accept(&["--only", "stage", "--yes"], "").await?;
     ensure!(accepted.ok, "{accepted:?}");
     for node in nodes {
         cluster.is_saved(node, "REPAIR").await?;
@@ -241,6 +244,55 @@ async fn an_accepted_stage_is_saved_on_all_machines_until_its_change_fails() -> 
     cluster.cut_power().await?;
     cluster.all_report(CONVERGED).await?;
     ensure_eq!(cluster.calls("Reboot"), [0; 3]);
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_pause_keeps_a_good_stage_and_loses_a_deleted_or_failed_one() -> Result<()> {
+    let hosts = ["resting-cp", "resting-worker-1", "resting-worker-2"];
+    let cluster = NewCluster::joined_with("resting", &hosts).await?;
+    let nodes: Vec<_> = cluster.fleet.nodes().iter().collect();
+    let (control_plane, first, second) = (nodes[0], nodes[1], nodes[2]);
+    cluster.settled().await?;
+    let running: Vec<_> = nodes.iter().map(|node| node.config()).collect();
+    let stage_and_pause = async || {
+        cluster.set(&json!({"paused": null})).await?;
+        cluster.patch(FATAL_PATCH).await?;
+        cluster.stage(first, FATAL).await?;
+        for node in &nodes {
+            cluster.is_saved(node, FATAL).await?;
+        }
+        cluster.set(&json!({"paused": true})).await?;
+        wait_for_readings(&nodes, 2).await?;
+        for node in &nodes {
+            cluster.is_saved(node, FATAL).await?;
+        }
+        anyhow::Ok(())
+    };
+    stage_and_pause().await?;
+    cluster.delete_patch().await?;
+    for (node, config) in nodes.iter().zip(&running) {
+        cluster.is_withdrawn(node).await?;
+        ensure!(node.config() == *config, "{} was changed", node.name());
+    }
+
+    // A person edits one machine with talosctl, which replaces its stage.
+    stage_and_pause().await?;
+    let by_hand = second.config().context("a configuration")?;
+    let by_hand = by_hand.replacen("machine:\n", "machine:\n  sysctls: {vm.own: '1'}\n", 1);
+    second.edit_config(&by_hand)?;
+    second.forget_calls();
+    first.power_off();
+    first.power_on();
+    cluster
+        .condition_says(first, CHANGE_FAILED, KUBELET)
+        .await?;
+    cluster.is_withdrawn(control_plane).await?;
+    wait_for_readings(&[second], 2).await?;
+    ensure_eq!(sent(second), []);
+    cluster.cut_power().await?;
+    ensure!(control_plane.config() == running[0], "it was changed");
+    ensure!(has(second, "vm.own")? && !has(second, FATAL)?);
     Ok(())
 }
 

@@ -125,7 +125,7 @@ async fn a_staged_change_that_is_repaired_by_hand_waits_for_an_acceptance() -> R
     wait_for_readings(&[&node], 2).await?;
     ensure_eq!(node.applies(), []);
 
-    let accepted = cluster.accept(&["--yes"], "").await?;
+    let accepted = cluster.accept(&["--only", "tryAgain", "--yes"], "").await?;
     ensure!(accepted.ok, "{accepted:?}");
     cluster.has_reason(&node, REBOOT_REQUIRED).await?;
     cluster.request_reboot(&node).await?.completes().await?;

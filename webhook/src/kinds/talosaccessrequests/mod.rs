@@ -63,7 +63,7 @@ impl AdmissionKind for TalosAccessRequest {
         let inspects = facts
             .created()
             .is_some_and(TalosAccessRequestSpec::is_inspection);
-        decision::changes_approval(facts) || inspects && !facts.is_restored
+        decision::changes_approval(facts) || inspects && !facts.is_restored()
     }
 
     fn audit(facts: &Facts) -> Vec<(&'static str, String)> {

@@ -31,7 +31,7 @@ pub(super) fn fields(facts: &Facts) -> Vec<FieldError> {
     if new.values != old.values {
         // A restored cluster may already run with the typos in its values, so the values only have
         // to be usable by Helm.
-        let error = if facts.is_restored {
+        let error = if facts.is_restored() {
             values_hash(new).err()
         } else {
             values_error(new, &old)

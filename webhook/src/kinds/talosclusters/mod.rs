@@ -200,6 +200,10 @@ impl AdmissionKind for TalosCluster {
         contract.into_iter().collect()
     }
 
+    async fn has_original(facts: &Facts, lookups: &Lookups<'_>) -> Result<bool, FailedLookup> {
+        crate::rules::copies::has_original(facts, lookups).await
+    }
+
     fn audit(facts: &Facts) -> Vec<(&'static str, String)> {
         let mut audit = vec![("abandon", facts.is_annotated(ABANDON).to_string())];
         if let Some(spec) = facts.spec() {

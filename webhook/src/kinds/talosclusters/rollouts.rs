@@ -32,18 +32,27 @@ fn is_tolerated_schedule(facts: &Facts, schedule: &str) -> bool {
         .into_iter()
         .flat_map(|old| &old.maintenance_windows)
         .any(|window| window.schedule == schedule);
-    (facts.is_restored || is_stored) && Schedule::parse(schedule).is_some()
+    (facts.is_restored() || is_stored) && Schedule::parse(schedule).is_some()
 }
 
-/// Requires each health check to be one that the controller can run.
+/// Requires each health check to be one that the controller can run. A stored or restored expression may keep an
+/// unknown variable [old-defects-may-stay].
 pub(super) fn health_checks(facts: &Facts) -> Vec<FieldError> {
+    let is_stored = |expression: &str| {
+        let mut stored = facts.old().into_iter().flat_map(|old| &old.health_checks);
+        facts.is_restored() || stored.any(|check| check.expression == expression)
+    };
     facts
         .spec()
         .into_iter()
         .flat_map(|spec| &spec.health_checks)
         .enumerate()
         .filter_map(|(index, check)| {
-            let (field, why) = Check::new(check).err()?;
+            let (field, why) = match Check::new(check) {
+                Ok(_) if is_stored(&check.expression) => return None,
+                Ok(valid) => ("expression", valid.unknown_variable()?),
+                Err(invalid) => invalid,
+            };
             let path = format!("spec.healthChecks[{index}].{field}");
             Some(FieldError::forbidden(path, why))
         })

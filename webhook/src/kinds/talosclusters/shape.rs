@@ -122,7 +122,9 @@ pub(super) fn raised_contract(facts: &Facts) -> Option<Minor> {
 /// machine may run an older Talos than the cluster specifies, because of an upgrade hold or an unfinished upgrade.
 pub(super) fn machines_support_contract(snapshot: &Snapshot) -> Vec<FieldError> {
     let facts = &snapshot.facts;
-    let (Some(contract), Some(spec)) = (raised_contract(facts), facts.spec()) else {
+    // An unsupported contract has its own error.
+    let supported = raised_contract(facts).filter(|contract| contract.is_contract());
+    let (Some(contract), Some(spec)) = (supported, facts.spec()) else {
         return Vec::new();
     };
     let specified = &facts.old().unwrap_or(spec).talos_version;

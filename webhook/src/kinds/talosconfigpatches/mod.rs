@@ -133,6 +133,10 @@ impl AdmissionKind for TalosConfigPatch {
         findings.cluster.as_ref()
     }
 
+    async fn has_original(facts: &Facts, lookups: &Lookups<'_>) -> Result<bool, FailedLookup> {
+        crate::rules::copies::has_original(facts, lookups).await
+    }
+
     /// Does not include the patch, which may contain passwords.
     fn audit(facts: &Facts) -> Vec<(&'static str, String)> {
         let Some(spec) = facts.spec() else {

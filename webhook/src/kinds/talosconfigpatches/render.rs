@@ -39,14 +39,14 @@ pub(super) fn patch(snapshot: &Snapshot) -> Vec<FieldError> {
     let verdict = snapshot
         .findings
         .verdict
-        .get_or_init(|| rendered::excuse_refusals_if(verdict, snapshot.facts.is_restored));
+        .get_or_init(|| rendered::excuse_refusals_if(verdict, snapshot.facts.is_restored()));
     rendered::field_errors(text_field(spec), verdict)
 }
 
 /// Returns the first likely typo that the request adds. Machines may already run with the typos of
 /// a stored or restored patch, so those cause only a warning [refuse-likely-typos].
 fn new_typo(snapshot: &Snapshot, spec: &TalosConfigPatchSpec) -> Option<String> {
-    if snapshot.facts.is_restored {
+    if snapshot.facts.is_restored() {
         return None;
     }
     let stored = snapshot.findings.source.old(&snapshot.facts);

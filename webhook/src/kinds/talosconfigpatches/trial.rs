@@ -164,7 +164,7 @@ pub(super) fn patch<'a>(
     }
     // A restored patch may build on one that follows. The controller tests it again.
     let may_pass = |it: &Defect| matches!(it, Defect::DoesNotApply(..) | Defect::Rejected(_));
-    if snapshot.facts.is_restored && reasons.iter().flatten().all(may_pass) {
+    if snapshot.facts.is_restored() && reasons.iter().flatten().all(may_pass) {
         return Ok(contracts.last().copied());
     }
     let errors = messages(&reasons.unwrap_or_default()).into_iter();
@@ -351,13 +351,14 @@ pub(super) fn waits_for_contract(snapshot: &Snapshot) -> Option<String> {
     Some(format!("the patch waits: {why}"))
 }
 
-/// The contract that the patch names, or else that of its cluster if the cluster exists.
+/// The contract that the patch names, or else that of its cluster. An unsupported contract is the
+/// cluster's error, so the patch is then judged as if the cluster did not exist.
 pub(super) fn contract(snapshot: &Snapshot) -> Option<&str> {
     if let Some(named) = &snapshot.facts.spec()?.contract {
         return Some(named);
     }
     let cluster = snapshot.findings.cluster.as_ref()?.found()?;
-    Some(contract_of(&cluster.spec))
+    Some(contract_of(&cluster.spec)).filter(|contract| CONTRACTS.contains(contract))
 }
 
 /// The first defect that a stored patch has with the contract of `new` but not with that of `old`. A new cluster has no

@@ -51,6 +51,7 @@ impl AdmissionKind for TalosEtcdBackup {
     const RULES: &'static [Rule<Self>] = &[shape::credentials, shape::bundle];
     const WARNINGS: &'static [WarningRule<Self>] = warnings![
         shape::unencrypted,
+        recipient::example_key,
         shape::backup_now,
         shape::credentials_missing,
         schedule::often,
@@ -92,6 +93,10 @@ impl AdmissionKind for TalosEtcdBackup {
 
     fn cluster(findings: &Findings) -> Option<&ClusterLookup> {
         findings.cluster.as_ref()
+    }
+
+    async fn has_original(facts: &Facts, lookups: &Lookups<'_>) -> Result<bool, FailedLookup> {
+        crate::rules::copies::has_original(facts, lookups).await
     }
 
     fn audit(facts: &Facts) -> Vec<(&'static str, String)> {

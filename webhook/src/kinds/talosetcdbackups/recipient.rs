@@ -4,10 +4,11 @@
 use crate::review::field::FieldError;
 use bech32::primitives::decode::CheckedHrpstring;
 use bech32::{Bech32, Checksum};
-use ichor_crds::TalosEtcdBackup;
+use ichor_crds::{TalosEtcdBackup, TalosEtcdBackupSpec};
 use std::ops::RangeInclusive;
 
 type Facts = crate::request::Facts<TalosEtcdBackup>;
+type Snapshot = crate::request::Snapshot<TalosEtcdBackup>;
 
 /// The kinds of keys that `age-keygen` makes.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -53,7 +54,25 @@ pub(super) fn recipients(facts: &Facts) -> Vec<FieldError> {
         };
         FieldError::invalid("spec.encryption.recipients", text, why)
     });
-    errors.chain(mixed).collect()
+    let is_stored = facts.is_exported || facts.old().is_some_and(has_example_key);
+    let example = (spec.is_some_and(has_example_key) && !is_stored)
+        .then(|| FieldError::forbidden("spec.encryption.recipients", EXAMPLE_ADVICE));
+    errors.chain(mixed).chain(example).collect()
+}
+
+/// The recipient in the documentation of age, which people copy. Its identity is not theirs.
+const EXAMPLE_KEY: &str = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p";
+const EXAMPLE_ADVICE: &str = "has the key of an example, with which you cannot restore a snapshot; replace it with the output of age-keygen -y IDENTITY";
+
+fn has_example_key(spec: &TalosEtcdBackupSpec) -> bool {
+    let mut recipients = spec.encryption.iter().flat_map(|it| &it.recipients);
+    recipients.any(|text| text == EXAMPLE_KEY)
+}
+
+/// Warns about the key of an example in a stored or restored backup [old-defects-may-stay].
+pub(super) fn example_key(snapshot: &Snapshot) -> Option<String> {
+    has_example_key(snapshot.facts.spec()?)
+        .then(|| format!("spec.encryption.recipients {EXAMPLE_ADVICE}"))
 }
 
 /// Returns the kind of a key with a valid checksum and length. Plugin keys are not supported, because the plugins are

@@ -6,7 +6,7 @@ use crate::test_webhook::{create, object, update, with};
 use serde_json::{Value, json};
 
 /// Created with age-keygen; the identity was deleted.
-const RECIPIENT: &str = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p";
+const RECIPIENT: &str = "age1merzlw9qlkg85kqk0fr27h5k65r0v4rzyhvfqyckj2dp7043v9sqnjx4tk";
 
 fn backup(changes: &[(&str, Value)]) -> Value {
     let s3 = json!({"endpoint": "https://s3.example.com", "bucket": "backups", "credentialsSecretRef": {"name": "s3"}});
@@ -144,8 +144,8 @@ async fn invalid_fields_are_rejected() {
         ),
         (
             "/spec/encryption",
-            recipients("age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8q"),
-            "spec.encryption.recipients: Invalid value: \"age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8q\": is not a valid age public key",
+            recipients("age1merzlw9qlkg85kqk0fr27h5k65r0v4rzyhvfqyckj2dp7043v9sqnjx4tq"),
+            "spec.encryption.recipients: Invalid value: \"age1merzlw9qlkg85kqk0fr27h5k65r0v4rzyhvfqyckj2dp7043v9sqnjx4tq\": is not a valid age public key",
         ),
         // A plugin key.
         (
@@ -331,4 +331,16 @@ async fn the_destination_requires_the_right_to_read_the_bundle() {
     )
     .await
     .check("");
+}
+
+#[tokio::test]
+async fn the_key_of_an_example_is_refused_unless_it_is_stored() {
+    let key = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p";
+    let copied = [("/spec/encryption", json!({"recipients": [key]}))];
+    let advice = "has the key of an example";
+    create(stub(), &backup(&copied)).await.check(advice);
+    let old = stored(&copied);
+    let new = with(old.clone(), &[("/spec/schedule", json!("@daily"))]);
+    update(stub(), &old, &new).await.check_warning(advice);
+    create(stub(), &restored(old)).await.check_warning(advice);
 }

@@ -65,7 +65,7 @@ pub(super) fn network(snapshot: &Snapshot) -> Vec<FieldError> {
     let facts = &snapshot.facts;
     let is_adopted = approves(facts) && facts.spec().is_some_and(|spec| spec.adopted);
     let verdict = snapshot.findings.verdict.get_or_init(|| {
-        rendered::excuse_refusals_if(judge(snapshot), facts.is_restored || is_adopted)
+        rendered::excuse_refusals_if(judge(snapshot), facts.is_restored() || is_adopted)
     });
     rendered::field_errors("spec.network", verdict)
 }

@@ -117,6 +117,10 @@ impl AdmissionKind for TalosStorage {
         findings.cluster.as_ref()
     }
 
+    async fn has_original(facts: &Facts, lookups: &Lookups<'_>) -> Result<bool, FailedLookup> {
+        crate::rules::copies::has_original(facts, lookups).await
+    }
+
     fn audit(facts: &Facts) -> Vec<(&'static str, String)> {
         let Some(spec) = facts.spec() else {
             return Vec::new();
@@ -183,7 +187,7 @@ fn selectors(facts: &Facts) -> Vec<FieldError> {
 fn sizes(facts: &Facts) -> Vec<FieldError> {
     let stored = facts.old().map_or(&[][..], |old| &old.volumes);
     let volumes = volumes(facts).iter().enumerate();
-    let new = volumes.filter(|(_, volume)| !facts.is_restored && !stored.contains(volume));
+    let new = volumes.filter(|(_, volume)| !facts.is_restored() && !stored.contains(volume));
     let errors = new.filter_map(|(at, volume)| {
         let [min, max] =
             [&volume.min_size, &volume.max_size].map(|it| it.as_deref().unwrap_or_default());

@@ -17,10 +17,9 @@ pub(super) fn volumes(snapshot: &Snapshot) -> Vec<FieldError> {
     if !errors.is_empty() || !sizes(&snapshot.facts).is_empty() {
         return errors;
     }
-    let verdict = snapshot
-        .findings
-        .verdict
-        .get_or_init(|| rendered::excuse_refusals_if(judge(snapshot), snapshot.facts.is_restored));
+    let verdict = snapshot.findings.verdict.get_or_init(|| {
+        rendered::excuse_refusals_if(judge(snapshot), snapshot.facts.is_restored())
+    });
     rendered::field_errors("spec.volumes", verdict)
 }
 

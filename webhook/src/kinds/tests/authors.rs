@@ -3,8 +3,8 @@
 use super::lookups::{CP, NEW, OTHER, accepted, machine, operation, stub};
 use crate::test_webhook::{TestWebhook, create, object, send, with};
 use ichor_crds::{
-    DECIDED_AT, DECIDED_BY, DECISION_ID, EDITED_AT, EDITED_BY, REQUESTED_BY, RETRY,
-    ReclaimInspection,
+    CHANGE_CAUSE, DECIDED_AT, DECIDED_BY, DECISION_ID, EDITED_AT, EDITED_BY, EDITED_FIELDS,
+    REQUESTED_BY, RETRY, ReclaimInspection,
 };
 use serde_json::{Value, json};
 
@@ -182,5 +182,45 @@ async fn validation_refuses_an_author_that_mutation_has_not_written() {
             .validate("UPDATE", new, old, "bob")
             .await
             .check(want);
+    }
+}
+
+#[tokio::test]
+async fn a_cause_belongs_only_to_the_edit_that_sets_it() {
+    let with_cause = |mut object: Value, cause: &str| {
+        object["metadata"]["annotations"][CHANGE_CAUSE] = json!(cause);
+        object
+    };
+    let fields = |object: &Value| object["metadata"]["annotations"][EDITED_FIELDS].clone();
+    let stored = create(stub(), &with_cause(patch("machine: {}"), "17"))
+        .await
+        .object;
+    let edited = with(
+        stored.clone(),
+        &[("/spec/patch", json!("machine: {sysctls: {vm.a: '1'}}"))],
+    );
+    let labelled = with(stored.clone(), &[("/metadata/labels", json!({"a": "b"}))]);
+    assert!(
+        fields(&stored)
+            .as_str()
+            .is_some_and(|it| it.contains(CHANGE_CAUSE))
+    );
+    for (what, new, want) in [
+        ("an edit", edited.clone(), json!("patch")),
+        (
+            "an edit with a cause",
+            with_cause(edited, "18"),
+            json!(format!("{CHANGE_CAUSE},patch")),
+        ),
+        (
+            "a later cause",
+            with_cause(stored.clone(), "18"),
+            Value::Null,
+        ),
+        ("a label", labelled, fields(&stored)),
+    ] {
+        let response = send(stub(), "UPDATE", &new, &stored, "bob").await;
+        response.check("");
+        assert_eq!(fields(&response.object), want, "{what}");
     }
 }

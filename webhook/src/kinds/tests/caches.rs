@@ -35,6 +35,9 @@ fn storage(name: &str) -> Value {
     object("TalosStorage", name, spec)
 }
 
+/// No contract allows both forms.
+const TWO_KUBELETS: &str = "machine: {kubelet: {extraConfig: {maxPods: 200}}}\n---\n{apiVersion: v1alpha1, kind: KubeletConfig, config: {maxPods: 200}}";
+
 fn patch() -> Value {
     let kubelet = "machine: {kubelet: {extraConfig: {maxPods: 200}}}";
     let spec = json!({"clusterRef": {"name": "prod"}, "patch": kubelet});
@@ -104,7 +107,10 @@ async fn a_refusal_describes_the_current_objects() {
             "its machines: 4c4c4544-0042-3510-8052-b4c04f463133 (current)",
         ),
         (cluster("lab"), "TalosCluster \"current\" uses this bundle"),
-        (patch(), "contract v1.14: Talos rejects"),
+        (
+            with(patch(), &[("/spec/patch", json!(TWO_KUBELETS))]),
+            "contract v1.14: Talos rejects",
+        ),
         (
             with(storage("s"), &[("/spec/volumes/0/minSize", json!("2GiB"))]),
             "TalosStorage \"current\" has a volume",

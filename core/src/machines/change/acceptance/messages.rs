@@ -152,7 +152,7 @@ pub(super) fn missing_vip(address: &str) -> String {
 }
 
 /// Returns the command that shows and accepts the changes that wait in a cluster.
-pub(crate) fn accept_command(cluster: &TalosCluster) -> String {
+pub fn accept_command(cluster: &TalosCluster) -> String {
     let flag = namespace_flag(cluster.metadata.namespace.as_deref());
     format!("ichor cluster accept {}{flag}", cluster.name_any())
 }

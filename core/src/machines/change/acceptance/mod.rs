@@ -4,7 +4,7 @@
 
 mod messages;
 
-pub(crate) use messages::accept_command;
+pub use messages::accept_command;
 
 use super::text::try_again;
 use super::{tries, verdict};

@@ -273,3 +273,15 @@ fn an_empty_section_needs_no_patch_and_stays_on_its_machine() {
         .expect("an update");
     assert!(!update.rendered.text().contains("coreDNS:"));
 }
+
+#[test]
+fn the_spec_leaves_to_a_file_what_that_deletes() {
+    let taint = "{apiVersion: v1alpha1, kind: KubeNodeConfig, taints: {node-role.kubernetes.io/control-plane: {$patch: delete}}}";
+    let flannel = "{apiVersion: v1alpha1, kind: KubeFlannelCNIConfig, $patch: delete}";
+    let file = format!("{taint}\n---\n{flannel}");
+    let members = [member(2, "v1.14", CP, &[&file])];
+    let plan = with_file(&members, &file);
+    assert_eq!(names(&plan), ["demo-own"], "{:?}", plan.notes);
+    let objects = newcomer(&plan, 9, "controlplane");
+    assert_eq!(objects.count_skipped_deletions(&secrets(&members)), 0);
+}

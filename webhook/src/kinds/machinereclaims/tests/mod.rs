@@ -107,7 +107,7 @@ pub(super) fn snapshot(change: Change) -> Snapshot {
         blank_fields: Vec::new(),
         old_blank_fields: Vec::new(),
         origin: None,
-        is_restored: false,
+        is_adopted: false,
         is_exported: false,
         relabels: false,
         adds_owner: false,

@@ -1,8 +1,10 @@
 //! The disk to install Talos on. Talos takes the first disk that matches, and overwrites what it contains. Therefore, only one disk may match,
 //! and it may not be in use [one-certain-disk].
 
+mod patched;
 mod selector;
 
+pub(super) use patched::selects_confirmed_disk;
 pub use selector::may_match;
 
 use crate::common::text::listed;

@@ -91,7 +91,7 @@ fn property<'a>(name: &str, disk: &'a Disk) -> Option<&'a str> {
 }
 
 /// Returns the content of a string.
-fn literal(text: &str) -> Option<&str> {
+pub(super) fn literal(text: &str) -> Option<&str> {
     let quote = text.chars().next().filter(|it| ['"', '\''].contains(it))?;
     let content = text.strip_prefix(quote)?.strip_suffix(quote)?;
     (!content.contains(quote)).then_some(content)
