@@ -101,6 +101,12 @@ impl Inventory {
         setting.or_else(|| self.tags.get(&part.place).copied())
     }
 
+    /// Whether the place of a part has a value outside of any list item and named document.
+    pub fn has_plain_setting(&self, part: &Part) -> bool {
+        let entry = self.settings.get(&part.place);
+        entry.is_some_and(|entry| entry.item.is_none())
+    }
+
     /// Returns what was set or removed since an earlier configuration, sorted by place.
     pub fn since(&self, earlier: &Self) -> Vec<Part> {
         let removed = earlier

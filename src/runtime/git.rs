@@ -8,11 +8,17 @@ use std::process::{Command, Stdio};
 /// Returns whether Git ignores a file, or `None` if Git cannot tell, as outside a repository. Unlike the
 /// `.gitignore` files, Git knows the user's own patterns, and the files that it tracks despite a pattern.
 pub fn is_ignored(file: &Path) -> Option<bool> {
+    ask(&["check-ignore", "--quiet"], file)
+}
+
+/// Runs a command of Git whose exit code answers a question about a file.
+fn ask(question: &[&str], file: &Path) -> Option<bool> {
     let file = std::path::absolute(file).ok()?;
     // The folder of a new file may not exist yet.
     let folder = file.ancestors().skip(1).find(|folder| folder.is_dir())?;
     let status = Command::new("git")
-        .args(["-c", "core.fsmonitor=false", "check-ignore", "--quiet"])
+        .args(["-c", "core.fsmonitor=false"])
+        .args(question)
         .arg(Path::new(".").join(file.strip_prefix(folder).ok()?))
         .current_dir(folder)
         // A hook of Git has these variables, with paths that are relative to another folder.
@@ -39,16 +45,16 @@ pub fn keep_out(file: &Path) -> anyhow::Result<()> {
     else {
         return Ok(());
     };
-    let gitignore = folder.join(".gitignore");
-    std::fs::create_dir_all(folder)
-        .and_then(|()| add_to_gitignore(&gitignore, &[&name.to_string_lossy()]))
-        .with_context(|| format!("writing {}", gitignore.display()))?;
+    let is_tracked = ["--literal-pathspecs", "ls-files", "--error-unmatch"];
     ensure!(
-        is_ignored(&file) != Some(false),
+        ask(&is_tracked, &file) != Some(true),
         "Git tracks {}, and would commit its keys; name another file",
         file.display()
     );
-    Ok(())
+    let gitignore = folder.join(".gitignore");
+    std::fs::create_dir_all(folder)
+        .and_then(|()| add_to_gitignore(&gitignore, &[&name.to_string_lossy()]))
+        .with_context(|| format!("writing {}", gitignore.display()))
 }
 
 /// Adds the names of files to the `.gitignore` of their folder, which may have the user's own patterns.
@@ -117,6 +123,7 @@ mod tests {
         git(&["add", "-A"]);
         let refusal = keep_out(&tracked).expect_err("a tracked file").to_string();
         assert!(refusal.contains("name another file"), "{refusal}");
+        assert!(!folder.path().join(".gitignore").exists());
 
         for name in ["config.yaml", "new/cp [1].yaml"] {
             let file = folder.path().join(name);

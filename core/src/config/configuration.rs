@@ -102,7 +102,7 @@ impl Rendered {
         self.inventory().since(other.inventory())
     }
 
-    fn inventory(&self) -> &Inventory {
+    pub(crate) fn inventory(&self) -> &Inventory {
         let build = || Config::parse(&self.text).map_or_default(|config| Inventory::of(&config));
         self.inventory.get_or_init(build)
     }

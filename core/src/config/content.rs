@@ -335,8 +335,7 @@ impl Content {
 
     /// Whether the first configuration of a new machine has any part of this change. A removal
     /// counts only if the new machine has the same role as the changed one, because a machine of
-    /// another role may never have had the setting. Nor has it ever had the old name, address or
-    /// edited list item of that machine.
+    /// another role may never have had the setting. Nor has it ever had the old name or address of that machine.
     pub(crate) fn is_partly_in_first_config(&self, first: &Rendered, has_same_role: bool) -> bool {
         let has_part = |part: &Part| {
             let counts = match part.after {
@@ -347,7 +346,7 @@ impl Content {
             counts && first.value(part) == part.after
         };
         match self {
-            Self::Parts(_) => self.places().parts().iter().any(has_part),
+            Self::Parts(parts) => parts.iter().any(has_part),
             Self::Sections { .. } => has_same_role || self.is_fully_in(first),
         }
     }

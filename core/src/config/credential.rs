@@ -419,7 +419,7 @@ fn url_password(url: &str) -> Option<&str> {
 }
 
 /// Whether the value of a field, a variable or an argument is a credential.
-fn is_credential(name: &str, value: &str) -> bool {
+pub(crate) fn is_credential(name: &str, value: &str) -> bool {
     // A registry's `auth` is `USER:PASSWORD` in base64.
     let is_login = name.eq_ignore_ascii_case("auth")
         && STANDARD
@@ -438,8 +438,7 @@ fn is_credential(name: &str, value: &str) -> bool {
 }
 
 /// What the name of a field, a variable or an argument says about its value.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Naming {
+enum Naming {
     /// It is a credential.
     Credential,
     /// It is a credential, or the name of a Secret or a method.
@@ -449,7 +448,7 @@ pub(crate) enum Naming {
 }
 
 impl Naming {
-    pub(crate) fn of(name: &str) -> Self {
+    fn of(name: &str) -> Self {
         let lower = name.to_ascii_lowercase();
         let letters: String = lower.matches(char::is_alphanumeric).collect();
         let ends_with = |endings: &[&str]| endings.iter().any(|ending| letters.ends_with(ending));

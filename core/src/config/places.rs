@@ -4,6 +4,7 @@
 //! A setting has the same place on every machine. The place of a list item depends on its content,
 //! so the whole list counts as its place. Named documents of one kind count as a list.
 
+use super::configuration::Rendered;
 use super::sections;
 use crate::last_change::Content;
 use ichor_machineconfig::Part;
@@ -17,24 +18,50 @@ impl Content {
     /// edit of a setting. Otherwise, the removal would outlast every correction of the new item.
     #[must_use]
     pub(crate) fn places(&self) -> Self {
-        let parts = self.parts();
-        let counterpart = |part: &Part| {
-            parts.iter().find(|other| {
-                part.is_item
-                    && other.is_item
-                    && other.path == part.path
-                    && other.after.is_some() != part.after.is_some()
-            })
-        };
-        let places = parts.iter().filter_map(|part| match counterpart(part) {
-            Some(removal) if part.after.is_some() => Some(Part {
-                before: removal.before,
+        let places = self.parts().iter().filter(|part| !self.is_replaced(part));
+        let with_previous_item = |part: &Part| {
+            let mut others = self.parts().iter();
+            let removal =
+                others.find(|it| it.is_item && it.after.is_none() && it.path == part.path);
+            let previous = removal.filter(|_| part.is_item && part.after.is_some());
+            Part {
+                before: previous.map_or(part.before, |removal| removal.before),
                 ..part.clone()
-            }),
-            Some(_) => None,
-            None => Some(part.clone()),
-        });
-        Self::Parts(places.collect())
+            }
+        };
+        Self::Parts(places.map(with_previous_item).collect())
+    }
+
+    /// Whether a part is a removal from a list or a map to which this change adds something.
+    fn is_replaced(&self, part: &Part) -> bool {
+        let is_addition = |other: &Part| other.path == part.path && other.before.is_none();
+        part.after.is_none() && self.parts().iter().any(is_addition)
+    }
+
+    /// Whether this change may have edited a list item.
+    pub(crate) fn has_replacement(&self) -> bool {
+        self.parts().iter().any(|part| self.is_replaced(part))
+    }
+
+    /// Leaves out the removals of list items that were only the changed machine's own. A new machine lacks
+    /// those in any case. `declared` is that machine's render, which then has another item that `first` lacks.
+    #[must_use]
+    pub(crate) fn without_own_removals(
+        &self,
+        declared: Option<&Rendered>,
+        first: &Rendered,
+    ) -> Self {
+        let Some(declared) = declared.filter(|_| self.has_replacement()) else {
+            return self.clone();
+        };
+        let own = declared.parts_since(first);
+        let has_own_item = |path: &str| {
+            own.iter()
+                .any(|it| it.is_item && it.after.is_some() && it.path == path)
+        };
+        let mut parts = self.parts().to_vec();
+        parts.retain(|part| !(self.is_replaced(part) && has_own_item(&part.path)));
+        Self::Parts(parts)
     }
 
     /// Whether one of the `new` parts is at one of these [places](Self::places). A removal leaves no

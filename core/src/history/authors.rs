@@ -1,6 +1,6 @@
 //! Finds who has made an edit, and why, in the annotations of the edited object.
 
-use super::note::public_note;
+use super::note::redacted_note;
 use crate::common::requester::{Stamp, has_edited};
 use crate::common::text::Redactor;
 use crate::config::sources;
@@ -58,7 +58,7 @@ impl Declarations<'_> {
                 redactor.add_credentials(document);
             }
         }
-        public_note(&redactor.sanitize(metadata.annotations.as_ref()?.get(CHANGE_CAUSE)?))
+        redacted_note(metadata.annotations.as_ref()?.get(CHANGE_CAUSE)?, &redactor)
     }
 
     /// Returns the metadata of an edited object, if they describe this edit. They do not if the

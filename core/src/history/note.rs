@@ -1,65 +1,75 @@
 //! Makes the annotation `kubernetes.io/change-cause` fit for the history, which has more readers than
 //! a patch [never-show-secrets].
 
-use crate::common::text::{HIDDEN, remote};
-use crate::config::credential::Naming;
+use crate::common::text::{HIDDEN, Redactor};
+use crate::config::credential::is_credential;
 use ichor_crds::ClusterChange;
 use ichor_crds::text::bounded;
 
-/// The programs with which people edit Ichor's objects.
-const PROGRAMS: [&str; 6] = ["helm", "ichor", "k", "kubectl", "oc", "talosctl"];
+/// The programs with which people edit Ichor's objects, besides those that begin with `kubectl`.
+const PROGRAMS: [&str; 5] = ["helm", "ichor", "k", "oc", "talosctl"];
 
 /// Returns a note without its command line and its credentials, or `None` if nothing remains.
 pub fn public_note(note: &str) -> Option<String> {
-    let note = remote(note);
-    let words: Vec<&str> = note.split_whitespace().collect();
-    let mut kept = words[..command_start(&words).unwrap_or(words.len())].to_vec();
-    // A value may have spaces, so all that follows its name goes.
-    if let Some(name_at) = (0..kept.len()).find(|at| assigns_credential(&kept[*at..])) {
-        let name = kept[name_at].split([':', '=']).next().unwrap_or_default();
-        let hidden = format!("{name}: {HIDDEN}");
-        kept.truncate(name_at);
-        kept.push(&hidden);
-        return Some(bounded(&kept.join(" "), ClusterChange::TEXT_MAX));
-    }
-    (!kept.is_empty()).then(|| bounded(&kept.join(" "), ClusterChange::TEXT_MAX))
+    redacted_note(note, &Redactor::default())
 }
 
-/// Returns the position of the word with which a command line begins. `kubectl --record` writes its
-/// whole command line, under any name of the program.
-fn command_start(words: &[&str]) -> Option<usize> {
-    if words.iter().any(|word| word.starts_with("--record")) {
-        return Some(0);
+/// Does the same, and also hides the values that `redactor` knows.
+pub(super) fn redacted_note(note: &str, redactor: &Redactor) -> Option<String> {
+    // `kubectl --record` writes its whole command line, under any name of the program.
+    if note
+        .split_whitespace()
+        .any(|word| word.starts_with("--record"))
+    {
+        return None;
     }
-    let is_program = |word: &&str| {
+    let note = redactor.sanitize(note);
+    let words: Vec<&str> = note.split_whitespace().collect();
+    let kept = &words[..command_start(&words).unwrap_or(words.len())];
+    // A value may have spaces, so all that follows its name goes.
+    let text = match (0..kept.len()).find(|at| assigns_credential(&kept[*at..])) {
+        Some(at) => {
+            let name = kept[at].split([':', '=']).next().unwrap_or_default();
+            format!("{}: {HIDDEN}", [&kept[..at], &[name]].concat().join(" "))
+        }
+        None => kept.join(" "),
+    };
+    (!text.is_empty()).then(|| bounded(&text, ClusterChange::TEXT_MAX))
+}
+
+/// Returns the position of the word with which a command line begins: a program, its command, and later a flag.
+fn command_start(words: &[&str]) -> Option<usize> {
+    let is_program = |word: &str| {
         let name = word.rsplit(['/', '\\']).next().unwrap_or_default();
-        PROGRAMS.contains(
-            &name
-                .trim_start_matches(['`', '"', '\''])
-                .trim_end_matches(".exe"),
-        )
+        let name = name.trim_start_matches(['`', '"', '\'']);
+        name.starts_with("kubectl") || PROGRAMS.contains(&name.trim_end_matches(".exe"))
     };
     let is_flag = |word: &&str| word.starts_with('-') && word.contains(char::is_alphabetic);
-    let start = words.iter().position(is_program)?;
+    let is_command = |word: &str| word.chars().all(|letter| letter.is_ascii_lowercase());
+    let start = words
+        .windows(2)
+        .position(|pair| is_program(pair[0]) && (is_command(pair[1]) || is_flag(&pair[1])))?;
     words[start..].iter().any(is_flag).then_some(start)
 }
 
-/// Whether the words begin with the name of a credential and a value, such as `password: x` or `"token"=x`.
+/// Whether the words begin with the name of a credential and its value, such as `password: x` or `--token x`.
 fn assigns_credential(words: &[&str]) -> bool {
-    let [first, rest @ ..] = words else {
-        return false;
+    let value_after_name = match words {
+        [name, value, ..] if name.ends_with([':', '=']) || name.starts_with("--") => Some(value),
+        [_, ":" | "=", value, ..] | [_, "is", value] => Some(value),
+        // Ordinary words after `is` continue a sentence.
+        [_, "is", value, ..] if !value.chars().all(char::is_alphabetic) => Some(value),
+        _ => None,
     };
-    let mut pieces: Vec<&str> = first.split([':', '=']).collect();
-    // The last piece is a value, unless a sign follows it.
-    if !rest
-        .first()
-        .is_some_and(|next| next.starts_with([':', '=']) || *next == "is")
-    {
-        pieces.pop();
-    }
+    let pieces: Vec<&str> = words[0]
+        .split([':', '='])
+        .chain(value_after_name.copied())
+        .map(|piece| piece.trim_matches(['"', '\'', '{', '}', ',']))
+        .filter(|piece| !piece.is_empty())
+        .collect();
     pieces
-        .into_iter()
-        .any(|name| Naming::of(name) != Naming::Other)
+        .windows(2)
+        .any(|pair| is_credential(pair[0], pair[1]))
 }
 
 #[cfg(test)]
@@ -85,6 +95,11 @@ mod tests {
             (r#"set {"auth":{"password":"hunter2"}}"#, Some(hidden(r#"set {"auth""#))),
             ("API_TOKEN = hunter2", Some(hidden("API_TOKEN"))),
             ("mirror https://me:hunter2@example.com", Some(format!("mirror https://{HIDDEN}@example.com"))),
+            ("./set-registry.sh --password hunter2", Some(hidden("./set-registry.sh --password"))),
+            ("kubectl1.34 patch a -p hunter2", None),
+            ("fix auth: use OIDC", Some("fix auth: use OIDC".to_owned())),
+            ("the token is now in Vault", Some("the token is now in Vault".to_owned())),
+            ("helm values: raise --max-pods", Some("helm values: raise --max-pods".to_owned())),
             (" ", None),
         ] {
             assert_eq!(public_note(note), want, "{note}");

@@ -59,7 +59,9 @@ pub(super) fn missed_window(
     }
     let stored = status.wait.as_deref()?;
     // A cause that needs a person at once, such as a pause, is checked before the window, so it is gone.
-    let grace = grace_period(&stored.cause).filter(|grace| !grace.is_zero())?;
+    // Only health checks come after it.
+    let is_check = stored.cause == operation::HEALTH_CHECK_INVALID;
+    let grace = grace_period(&stored.cause).filter(|grace| is_check || !grace.is_zero())?;
     // The window was used if the cluster may still be recovering from the last machine.
     let may_be_recovering = status
         .machines
@@ -152,6 +154,17 @@ fn grace_period(cause: &str) -> Option<Duration> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_invalid_check_is_still_reported_after_its_window() {
+        let now = Timestamp::UNIX_EPOCH;
+        let mut status = TalosOperationStatus::default();
+        let wait =
+            Wait::new(machine::HEALTH_CHECK_FAILED, "").because(operation::HEALTH_CHECK_INVALID);
+        status.wait = Some(record(&status, &wait, now).into());
+        let missed = missed_window(&status, &Wait::new(machine::OUTSIDE_WINDOW, ""), now);
+        assert_eq!(missed.expect("a window").cause, wait.cause);
+    }
     use crate::common::accessors::waiting_reason;
     use crate::operations::tests::{SETTINGS, at, snapshot};
     use crate::operations::{Halt, OperationFacts};

@@ -161,10 +161,7 @@ fn render_and_output(
     };
     match args.file.as_deref() {
         Some(path) if !file::is_standard_input(path) => {
-            if args.show_secrets {
-                git::keep_out(path)?;
-            }
-            write_configuration(path, &text)?;
+            write_configuration(path, &text, args.show_secrets)?;
         }
         _ => print(&text)?,
     }
@@ -173,7 +170,7 @@ fn render_and_output(
 
 /// Writes the configuration to a file. An existing file is only replaced if it is empty or a
 /// machine configuration, because any other file might be the last copy of the cluster's keys.
-fn write_configuration(path: &Path, text: &str) -> Result<()> {
+fn write_configuration(path: &Path, text: &str, has_keys: bool) -> Result<()> {
     let failed = || format!("writing {}", path.display());
     let is_configuration = |old: &str| {
         let has_machine_type = |config: Config| {
@@ -190,6 +187,9 @@ fn write_configuration(path: &Path, text: &str) -> Result<()> {
             "{} exists, and is not a machine configuration; name another file with --file",
             path.display()
         );
+    }
+    if has_keys {
+        git::keep_out(path)?;
     }
     write_private(path, text).with_context(failed)
 }

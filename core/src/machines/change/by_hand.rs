@@ -30,7 +30,9 @@ pub fn failed_change_in(
     }
     let mut places = failed.places().parts_still_in(declared).parts().to_vec();
     places.retain(|part| !is_name_or_address(part));
-    let has_it = failed.is_partly_in_first_config(config, machine.spec.role == other.spec.role)
+    let has_it = failed
+        .without_own_removals(Some(declared), config)
+        .is_partly_in_first_config(config, machine.spec.role == other.spec.role)
         || Content::Parts(places).has_place_of(&config.parts_since(declared));
     has_it.then(|| {
         format!(

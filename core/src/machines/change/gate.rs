@@ -50,12 +50,15 @@ enum Form<'a> {
 }
 
 impl Shipment<'_> {
-    /// Whether the machine would get a part of the change of a machine with this role.
-    fn has_part_of(&self, change: &Content, role: Option<MachineRole>) -> bool {
+    /// Whether the machine would get a part of the change of the machine `other`, which has this role.
+    fn has_part_of(&self, change: &Content, other: &str, role: Option<MachineRole>) -> bool {
         match self.form {
             Form::Update(update, _) => change.is_newly_delivered_by(update),
             Form::First(rendered) => {
-                change.is_partly_in_first_config(rendered, role == self.facts.machine.spec.role)
+                let declared = self.facts.others.renders.get(other);
+                change
+                    .without_own_removals(declared, rendered)
+                    .is_partly_in_first_config(rendered, role == self.facts.machine.spec.role)
             }
             Form::Stage(staged) => change.overlaps(staged),
         }
@@ -63,7 +66,7 @@ impl Shipment<'_> {
 
     /// Whether the machine would get a claimed part, or a value at a claimed place.
     fn is_covered_by(&self, claim: &PartClaim) -> bool {
-        self.has_part_of(&claim.content, claim.role)
+        self.has_part_of(&claim.content, &claim.machine, claim.role)
             || !self
                 .new_values
                 .arriving_at(&claim.places, &claim.machine, self.facts)
@@ -122,7 +125,7 @@ pub(crate) fn update_hold(
     let hold = find_blocker(&shipment, unexcused_others(facts))
         .map(|blocker| hold_for(blocker, settings))
         .or_else(|| {
-            if restores_cluster || is_revert(facts, update) {
+            if restores_cluster || update.risks.opens_to_pods || is_revert(facts, update) {
                 return None;
             }
             let needs_reboot = upkeep.effect() == Effect::Reboot;
@@ -327,7 +330,7 @@ pub(super) fn holding_failure(machine: &TalosMachine) -> Option<(Content, &'stat
 fn failed_change_blocker(shipment: &Shipment<'_>, other: &TalosMachine) -> Option<Blocker> {
     let (failed, outcome) = holding_failure(other)?;
     // The message names only the parts that the objects still have.
-    let rest = if shipment.has_part_of(&failed, other.spec.role) {
+    let rest = if shipment.has_part_of(&failed, &other.name_any(), other.spec.role) {
         match shipment.form {
             Form::Update(update, _) if failed.is_partly_in(&update.rendered) => {
                 failed.parts_still_in(&update.rendered)

@@ -56,7 +56,14 @@ impl<'a> NewValues<'a> {
         };
         let mut reached = declared.parts().to_vec();
         match self {
-            Self::Parts(new) => reached.retain(|part| has_place_of(part, new.iter().copied())),
+            Self::Parts(new) => reached.retain(|part| {
+                // The settings and the lists in one map have the same path.
+                let is_plain = render.is_some_and(|it| it.inventory().has_plain_setting(part));
+                has_place_of(
+                    part,
+                    new.iter().copied().filter(|new| !(is_plain && new.is_item)),
+                )
+            }),
             Self::First(first) => {
                 // A new machine needs a value at each place that all machines have.
                 reached.retain(|part| part.before.is_none() && !is_name_or_address(part));
@@ -81,15 +88,18 @@ pub fn machines_to_render(facts: &Facts) -> BTreeSet<String> {
         (None, Some(first)) => NewValues::First(first),
         (None, None) => return BTreeSet::new(),
     };
-    let unsettled = facts.others.unsettled.iter().filter_map(|other| {
-        let places = unproven_content(other)?.places();
-        Some((other.name_any(), places))
-    });
+    let unsettled = facts.others.unsettled.iter();
+    let unsettled =
+        unsettled.filter_map(|other| Some((other.name_any(), unproven_content(other)?)));
     let claims = facts.others.claims.iter();
+    let is_first = matches!(new, NewValues::First(_));
     claims
-        .map(|claim| (claim.machine.clone(), claim.places.clone()))
+        .map(|claim| (claim.machine.clone(), claim.content.clone()))
         .chain(unsettled)
-        .filter(|(other, places)| !new.arriving_at(places, other, facts).is_empty())
+        .filter(|(other, change)| {
+            (is_first && change.has_replacement())
+                || !new.arriving_at(&change.places(), other, facts).is_empty()
+        })
         .map(|(other, _)| other)
         .collect()
 }

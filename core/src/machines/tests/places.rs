@@ -68,6 +68,8 @@ fn a_failed_part_holds_its_place_while_it_is_declared() {
         ("its own value", [none(), kubelet("a", "one"), kubelet("a", "one")], [none(), kubelet("a", "two")], true),
         ("an edit of its own value", [sysctl("a", "1"), sysctl("a", "2"), sysctl("a", "2")], [sysctl("a", "3"), sysctl("a", "4")], true),
         ("another setting", [none(), kubelet("a", "one"), kubelet("a", "one")], [none(), kubelet("b", "two")], false),
+        ("a list in the same map", [none(), kubelet("a", "one"), kubelet("a", "one")], [none(), kubelet("b", "[two]")], false),
+        ("a renamed setting", [kubelet("a", "one"), kubelet("b", "one"), kubelet("b", "one")], [kubelet("a", "two"), kubelet("b", "two")], true),
         ("another sysctl", [none(), sysctl("a", "1"), sysctl("a", "1")], [none(), sysctl("b", "1")], false),
         ("a correction", [none(), sysctl("a", "1"), sysctl("a", "2")], [none(), sysctl("a", "3")], false),
         ("a deleted patch", [none(), sysctl("a", "1"), none()], [none(), sysctl("a", "3")], false),
@@ -102,15 +104,23 @@ fn the_message_names_the_failed_machine_and_its_patch() {
 
 #[test]
 fn an_unknown_render_and_a_record_without_marked_items_hold_too() {
-    let mut first = failed("", &names("one"));
-    let status = first.status.get_or_insert_default();
-    for part in &mut status.unproven_change.as_mut().expect("a record").parts {
-        assert!(part.contains(" +"), "{part}");
-        *part = part.replace(" +", " ");
-    }
+    let unmarked = |mut machine: TalosMachine| {
+        let status = machine.status.get_or_insert_default();
+        for part in &mut status.unproven_change.as_mut().expect("a record").parts {
+            assert!(part.contains(" +"), "{part}");
+            *part = part.replace(" +", " ");
+        }
+        machine
+    };
     let mut facts = member(joined("worker"), "", &names("two"));
-    facts.others.unsettled = vec![stored(first)];
+    facts.others.unsettled = vec![stored(unmarked(failed("", &names("one"))))];
     assert!(is_held(&facts));
+
+    for (declared, want) in [("b", true), ("e", false)] {
+        let facts = member(joined("worker"), &names("c"), &names("d"));
+        let edited = unmarked(failed(&names("a"), &names("b")));
+        assert_eq!(is_held(&beside(facts, edited, &names(declared))), want);
+    }
 }
 
 #[test]
@@ -136,6 +146,12 @@ fn a_revert_drift_and_a_repair_for_other_control_planes_get_through() {
         .to_owned();
     drifted.machine.status.get_or_insert_default().applied_hash = Some(hash);
     assert!(!is_held(&drifted), "drift");
+
+    let mut opening = held();
+    if let Comparison::Update(update) = &mut super::upkeep::upkeep(&mut opening).comparison {
+        update.risks.opens_to_pods = true;
+    }
+    assert!(is_held(&opening), "beside an opening of the firewall");
 
     let mut repair = held();
     repair.requests.restore_awaits_endpoint = true;
@@ -175,4 +191,14 @@ fn a_host_name_holds_no_new_machine() {
     wanted.machine.spec.hostname = Some("other".to_owned());
     let parts = between(&runs, &wanted).parts;
     assert!(!parts.is_empty() && parts.iter().all(is_name_or_address));
+}
+
+#[test]
+fn a_new_machine_is_held_by_the_removal_of_a_shared_item() {
+    let mut new = facts(machine(1, "worker"), in_maintenance(1));
+    new.others.control_planes = vec![stored(judged(member(joined("controlplane"), "", "")))];
+    new.objects.first = FirstRender::Rendered(render(&names("all")));
+    let other = failed(&names("all, needed"), &names("all, added"));
+    let new = beside(new, other, &names("all"));
+    assert!(!matches!(plan(&new), Plan::Configure(_)));
 }

@@ -256,9 +256,7 @@ pub fn is_held_by_gate(facts: &Facts, settings: &Settings) -> bool {
 /// wait for their tests, because they could not pass without it.
 pub(super) fn gate_hold(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let update = facts.update()?;
-    let restores_cluster = facts.requests.restore_awaits_endpoint
-        || update.risks.opens_to_pods
-        || needs_repair(facts, settings);
+    let restores_cluster = facts.requests.restore_awaits_endpoint || needs_repair(facts, settings);
     let purpose = staging::purpose(facts, update, settings);
     gate::update_hold(facts, purpose, restores_cluster, settings)
 }

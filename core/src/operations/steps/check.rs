@@ -145,8 +145,9 @@ impl<'a> Check<'a> {
             Some(Err(ExecutionError::UndeclaredReference(name))) => {
                 (Failure::Invalid, describe_unknown_variable(&name))
             }
+            // The cause may pass, as a list that is empty for a moment.
             Some(Err(_)) | None => (
-                Failure::Invalid,
+                Failure::Unmet,
                 "cannot be evaluated with the types of its fields".to_owned(),
             ),
         };
@@ -303,7 +304,7 @@ mod tests {
             );
             for (failure, want) in problem.iter().zip(want) {
                 let (Failure::Unmet(problem) | Failure::Invalid(problem)) = failure;
-                let may_pass = want == "is false" || want.contains("missing");
+                let may_pass = !want.contains("neither") && !want.contains("variable");
                 assert_eq!(matches!(failure, Failure::Unmet(_)), may_pass, "{problem}");
                 assert!(
                     problem.starts_with("for CephCluster rook/main, "),
