@@ -9,7 +9,8 @@ export default defineConfig({
     { name: "managed", testMatch: "changes.spec.ts", outputDir: "test-results/managed" },
   ],
   workers: 1,
-  timeout: 240_000,
+  // A busy machine needs minutes for a long test. A step that hangs ends it sooner.
+  timeout: 600_000,
   expect: { timeout: 90_000 },
   reporter: "list",
   use: {

@@ -88,7 +88,7 @@ func TestCreationsOfEveryKind(t *testing.T) {
 		"no time zone":           {kind: "TalosEtcdBackup", replaced: "Europe/Berlin", by: "Europe/Atlantis", code: 422, want: "spec.timeZone: Invalid"},
 		"nothing kept":           {kind: "TalosEtcdBackup", replaced: "14", by: "0", code: 422, want: "spec.retention.count: Invalid"},
 		"not kept long":          {kind: "TalosEtcdBackup", replaced: "720h", by: "1m", code: 422, want: "spec.retention.maxAge: Invalid"},
-		"a mistyped key":         {kind: "TalosEtcdBackup", replaced: "mcac8p", by: "mcac8q", code: 422, want: "no public key of age"},
+		"a mistyped key":         {kind: "TalosEtcdBackup", replaced: "njx4tk", by: "njx4tq", code: 422, want: "no public key of age"},
 		"in the clear":           {kind: "TalosEtcdBackup", replaced: `,"encryption":{"recipients":["` + recipient + `"]}`, by: "", code: 200, warning: "spec.encryption is absent"},
 		"in the clear on a wire": {kind: "TalosEtcdBackup", replaced: `https://s3.example.com","bucket":"b","credentialsSecretRef":{"name":"creds"}}},"encryption":{"recipients":["` + recipient + `"]}`, by: `http://s3.example.com","bucket":"b","credentialsSecretRef":{"name":"creds"}}}`, code: 422, want: "without https"},
 		"another's credentials":  {kind: "TalosEtcdBackup", may: map[string]bool{}, code: 403, want: `needs verb "get" on secrets "creds"`},

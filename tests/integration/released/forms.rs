@@ -18,6 +18,8 @@ const OF_0_12_0: &[Form] = &[
     ("undeclared", HEADER, "machines.worker.config", "logLevel: warn"),
     ("undeclared", HEADER, "machines.worker.config", "reserved: {memory: 512Mi}"),
     ("undeclared", HEADER, "machines.worker.config", "searchDomains: {domains: []}"),
+    ("undeclared", "TalosMachine", "status.settings.unknown", "ResolverConfig: hostDNS.logLevel"),
+    ("undeclared", "TalosMachine", "status.settings.unknown", "WorkloadResourceConfig: reserved"),
     ("unsent", "TalosConfigPatch", "spec.patch", "searchDomains: {domains: []}"),
     ("etcd", "TalosMachine", "status.reboot.parts", "cluster.etcd.extraArgs"),
     ("password", "TalosMachine", "status.reboot.parts", "RegistryAuthConfig: password"),

@@ -155,7 +155,7 @@ async fn make_steps(plane: &ControlPlane, runs: &[Run]) -> Result<()> {
         }
     }
     for run in runs.iter().filter(|run| !run.case.by_hand.is_empty()) {
-        run.edit_by_hand()?;
+        run.edit_by_hand(plane).await?;
     }
     settle(plane).await
 }
@@ -263,8 +263,9 @@ impl Run {
         Ok(())
     }
 
-    /// Edits the configuration of each machine, as a person does with talosctl.
-    fn edit_by_hand(&self) -> Result<()> {
+    /// Edits the configuration of each machine, as a person does with talosctl. A label makes the controller read the machine again.
+    async fn edit_by_hand(&self, plane: &ControlPlane) -> Result<()> {
+        let label = json!({"metadata": {"labels": {"edited": "by-hand"}}});
         for node in self.site.fleet.nodes() {
             let mut config = node.config().context("no configuration")?;
             for (old, new) in &self.case.by_hand {
@@ -272,6 +273,9 @@ impl Run {
                 config = config.replace(old, new);
             }
             node.edit_config(&config)?;
+            let (kubectl, machine) = (plane.kubectl(), uuid(node));
+            let merged = kubectl.merge("talosmachine", &machine, &label, &[]).await?;
+            ensure!(merged.ok, "{merged:?}");
         }
         Ok(())
     }

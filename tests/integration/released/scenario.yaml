@@ -18,7 +18,7 @@
 # before:   objects that exist before the machines are approved.
 # steps:    lists of objects, which get the cluster as their clusterRef and as their default name. A step begins when the
 #           controller has nothing left to do. An object with "delete" is deleted.
-# byHand:   texts that a person replaces in the configuration of each machine, after the last step.
+# byHand:   texts that a person replaces in the configuration of each machine, after the last step. The release then reads the machines.
 
 reboot:
   machines: {cp: null, worker: Reboot}
@@ -355,16 +355,16 @@ undeclared:
   machines: {cp: null, worker: null}
   talos: v1.15.0
   cluster: &latest {<<: *new, talosVersion: v1.15.0}
+  before:
+  - {kind: TalosConfigPatch, spec: {patch: '{apiVersion: v1alpha1, kind: WorkloadResourceConfig}'}}
   steps:
   - - {kind: TalosCluster, spec: &runningLatest {<<: *running, talosVersion: v1.15.0}}
-  - - {kind: TalosConfigPatch, spec: {patch: 'machine: {sysctls: {vm.max_map_count: "262144"}}'}}
   byHand:
     "kind: ResolverConfig\n": |2
         logLevel: warn
       kind: ResolverConfig
       searchDomains: {domains: []}
-      ---
-      apiVersion: v1alpha1
+    "kind: WorkloadResourceConfig\n": |
       kind: WorkloadResourceConfig
       reserved: {memory: 512Mi}
 

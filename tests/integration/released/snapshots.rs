@@ -59,8 +59,22 @@ fn open(release: &str, case: &str, wanted: &str) -> Result<()> {
     let mut kinds: Vec<_> = items.iter().filter_map(|it| it["kind"].as_str()).collect();
     kinds.sort_unstable();
     ensure_eq!(kinds.join(" "), wanted);
-    let bundle = STANDARD.encode(std::fs::read(keys_of(&recording))?);
-    ensure!(items.iter().any(|it| it["data"]["bundle"] == bundle));
+    let mut bundles = Vec::new();
+    for encoded in items.iter().filter_map(|it| it["data"]["bundle"].as_str()) {
+        bundles.push(String::from_utf8(STANDARD.decode(encoded)?)?);
+    }
+    let original = std::fs::read_to_string(keys_of(&recording))?;
+    let [bundle, rotation] = bundles.as_slice() else {
+        ensure!(bundles == [original], "the bundle has changed");
+        return Ok(());
+    };
+    // The bundle gets the two rotated CAs, and keeps all other values.
+    let rotation: Value = serde_saphyr::from_str(rotation)?;
+    let mut expected: Value = serde_saphyr::from_str(&original)?;
+    for ca in ["os", "k8s"] {
+        expected["certs"][ca] = rotation["certs"][ca].clone();
+    }
+    ensure!(serde_saphyr::from_str::<Value>(bundle)? == expected);
     Ok(())
 }
 
