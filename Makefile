@@ -50,7 +50,7 @@ try: ## Build only what the Rust tests with T=NAME in their name need, and run t
 	@THREADS=$(THREADS) $(GO) $(DIRECT) scripts/try "$${T:-}"
 
 # The two tiers. scripts/tier divides the Rust tests between them.
-ifneq ($(filter test-more test-rights,$(MAKECMDGOALS)),)
+ifneq ($(filter test-more test-rights test-slow,$(MAKECMDGOALS)),)
 # With -j, the audit would read the logs before the tiers have written them.
 .NOTPARALLEL:
 endif
@@ -58,10 +58,16 @@ endif
 test: ## Run the unit tests, the simulations, and the integration tests that guard a wipe, a key or the main path
 	@scripts/tools linux cargo go cc npm
 	@$(call tier,test-programs -- test-rust)
-	@echo "make test-more adds the other integration tests, crash points, upgrades from two releases, conformance, the simulator's replay, the Go tests and the browser."
-test-more: ## Run the tests that `make test` leaves out, with a sample of the crash points; as root with apt, install Chromium, curl and zstd
+	@echo "make test-more adds the other integration tests, crash points, the upgrade from the last release, conformance, the simulator's replay, the Go tests and the browser."
+test-more: ## Run most tests that `make test` leaves out, with a sample of the crash points; as root with apt, install Chromium, curl and zstd
 	@scripts/tools linux cargo go cc npm chromium curl zstd
 	@$(call tier,programs -- test-replay+test-go test-more-rust)
+	@echo "make test-slow adds the tests in tests/integration/slow.txt."
+
+.PHONY: test-slow
+test-slow: ## Run the slow variations of the integration tests, which both tiers leave out
+	@scripts/tools linux cargo go cc npm zstd
+	@$(call tier,programs -- test-slow-rust)
 
 .PHONY: test-rights
 test-rights: ## After both tiers: check that the controller has exactly the permissions that it used in them
@@ -69,13 +75,13 @@ test-rights: ## After both tiers: check that the controller has exactly the perm
 	@ICHOR_AUDIT_DIRS=$(AUDIT)/test:$(AUDIT)/test-more $(INTEGRATION) --quiet audit:: -- --ignored
 
 .PHONY: test-releases
-test-releases: programs ## Continue the work and upgrade the charts of the releases between the oldest and the newest, and check the released metrics
-	@$(DIRECT) env -u CONFORMANCE_KUBECONFIG $(INTEGRATION) -- --ignored --test-threads=3 released::stored:: conformance::upgrade::
+test-releases: programs ## Continue the work and upgrade the charts of all releases, and check the released metrics
+	@$(DIRECT) env -u CONFORMANCE_KUBECONFIG $(INTEGRATION) -- --include-ignored --test-threads=3 released::stored:: conformance::upgrade::
 
 .PHONY: test-all
-test-all: ## Run both tiers, the audit of the permissions and `make check`, then the upgrades from the other releases, the acceptance suite, the test of the release, the attacks, the soak test and every crash point
+test-all: ## Run both tiers, the audit of the permissions and `make check`, then the slow tests, the upgrades from all releases, the acceptance suite, the test of the release, the attacks, the soak test and every crash point
 	@scripts/tools linux cargo go cc npm chromium curl zstd shellcheck readelf skopeo
-	@scripts/steps -- test test-more test-rights check test-releases acceptance-simulated test-dist limits soak crash
+	@scripts/steps -- test test-more test-rights check test-slow test-releases acceptance-simulated test-dist limits soak crash
 
 .PHONY: formats lint clippy rustdoc
 formats: ## Check the format of Rust, Go and TypeScript code, which compiles nothing
@@ -105,8 +111,8 @@ tier = rm -rf "$(AUDIT)/$@" $(LOGS)/$@; mkdir -p $(LOGS)/$@; scripts/steps $(1) 
 	((status == 0)) || { echo "make $@ has FAILED. The list under \"== time\" names the step."; exit $$status; }
 # Runs a part of the Rust tests.
 part = THREADS=$(THREADS) $(DIRECT) cargo test $(ALL) --tests --no-fail-fast --config 'target."cfg(all())".runner=["$(CURDIR)/scripts/tier","$(1)"]' 2>&1
-.PHONY: test-rust test-more-rust test-replay test-go
-test-rust test-more-rust: %-rust:
+.PHONY: test-rust test-more-rust test-slow-rust test-replay test-go
+test-rust test-more-rust test-slow-rust: %-rust:
 	@mkdir -p $(LOGS)/$*
 	@ICHOR_AUDIT_DIR="$(AUDIT)/$*" $(call part,$*) | tee $(LOGS)/$*/rust.log
 test-replay:

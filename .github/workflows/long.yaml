@@ -16,7 +16,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [crash, fuzz, limits, simulate, soak, test-releases, test test-more test-rights]
+        target: [crash, fuzz, limits, simulate, soak, test-releases, test test-more test-rights test-slow]
     runs-on: ubuntu-24.04
     timeout-minutes: 360
     env:

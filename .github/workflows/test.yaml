@@ -26,7 +26,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [demo, test test-more test-rights, check, test-dist]
+        target: [demo, test test-more test-rights, test-slow, check, test-dist]
     runs-on: ubuntu-24.04
     # test-dist compiles the program three times, twice with optimisation.
     timeout-minutes: 240

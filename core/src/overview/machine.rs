@@ -21,13 +21,15 @@ use crate::talos::calls::installation_on;
 use crate::talos::membership::{
     has_joined, health, is_in_maintenance, is_ready, is_running, ready,
 };
-use crate::{HasConditions as _, MachineExt as _};
+use crate::{HasConditions as _, MachineExt as _, history};
 use ichor_crds::conditions::operation::{FINDING_UNCONFIRMED, STEP_FAILED};
 use ichor_crds::conditions::{
     AWAITING_POD_NETWORK, CHANGE_FAILED, ETCD_HAS_LEADER, HEALTHY, LOCKED_OUT, NEEDS_REBOOT,
     POWERED_OFF, READY, STALLED, VERSIONS_DIFFER, WAITING, health::UNHEALTHY, machine as reason,
 };
-use ichor_crds::{Acceptance, Approval, MachineHealth, StagePurpose, TalosMachine};
+use ichor_crds::{
+    Acceptance, Approval, EditAction, MachineHealth, SourceKind, StagePurpose, TalosMachine,
+};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt as _;
@@ -141,6 +143,9 @@ pub struct MachineDigest {
     pub(super) has_failed_change: bool,
     /// The names of the patches that still contain parts of the failed change.
     pub(super) failed_patches: Vec<String>,
+    /// The names of the patches that were added or edited for the change that the machine has yet
+    /// to get, or has got last.
+    pub(super) changed_patches: Vec<String>,
     /// The message of the condition `ChangeFailed`.
     pub(super) verdict: Option<String>,
     /// Whether the machine still has a failed change that an earlier release of Ichor has staged.
@@ -224,6 +229,7 @@ impl MachineDigest {
             staged: staged_warning(machine),
             has_failed_change: has_failed_change(machine),
             failed_patches: failed_patches(machine),
+            changed_patches: changed_patches(machine),
             verdict: machine
                 .condition(CHANGE_FAILED)
                 .map(|verdict| verdict.message.clone()),
@@ -535,6 +541,15 @@ fn what_change_awaits(machine: &TalosMachine) -> Awaits {
     } else {
         Awaits::Nothing
     }
+}
+
+fn changed_patches(machine: &TalosMachine) -> Vec<String> {
+    history::last_change(machine)
+        .iter()
+        .flat_map(|change| &change.content.edits)
+        .filter(|edit| edit.kind == SourceKind::Patch && edit.action != EditAction::Removed)
+        .map(|edit| edit.name.clone())
+        .collect()
 }
 
 /// Returns the cause alone, for the reasons whose message also contains a command or a date.

@@ -56,7 +56,7 @@ pub async fn accept(args: &AcceptArgs) -> anyhow::Result<Outcome> {
         let (text, outcome) = match &args.only {
             Some(setting) => (format!("no machine waits for {setting:?}"), Outcome::Failed),
             None => (
-                "nothing was accepted, because all that waits must be named".to_owned(),
+                "nothing was accepted, because tryAgain and stage need --only".to_owned(),
                 Outcome::Waiting,
             ),
         };

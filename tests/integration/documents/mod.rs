@@ -98,6 +98,7 @@ fn is_name(word: &str) -> bool {
 #[test]
 fn every_row_of_records_and_security_cites_an_existing_test() -> Result<()> {
     let known = tests()?;
+    let slow = read("tests/integration/slow.txt")?;
     // The threat model is for auditors, so it cites its tests in comments.
     for (document, last_columns, before_tests, rows_at_least) in [
         ("docs/records.md", &["| test |"][..], " | ", 40),
@@ -137,6 +138,12 @@ fn every_row_of_records_and_security_cites_an_existing_test() -> Result<()> {
                 ensure!(
                     known.contains(name),
                     "{document} cites {name}, which does not exist"
+                );
+                ensure!(
+                    !slow
+                        .lines()
+                        .any(|line| line.rsplit("::").next() == Some(name)),
+                    "{document} cites {name}, so it must stay in the tiers; remove it from slow.txt"
                 );
             }
         }

@@ -9,7 +9,7 @@
 //!
 //! This adds its commands, flags, chart values, metrics and Connect API to `names/`, and writes the objects and snapshots of these cases of
 //! `scenario.yaml` to a new folder in `stored/`. Select `converged`, a rollout, a trial, a failed change and a pending change, because `make
-//! test-more` continues only the oldest and the newest release. Add the cases that the release stores in a new form or that give a new
+//! test-more` continues only the newest release. Add the cases that the release stores in a new form or that give a new
 //! metric. Put its packaged chart into `charts/`. Add its new routes to `names/routes.txt` by
 //! hand, and its row to `versions.rs`. Then raise the version. Never remove a name or edit a recording.
 

@@ -13,6 +13,7 @@ mod gone_tests;
 mod machine;
 mod operation;
 mod patch;
+mod template;
 #[cfg(test)]
 mod tests;
 mod versions;
@@ -58,7 +59,9 @@ impl Inventory {
                     .and_then(|activities| activities.tool),
             )],
             (OPERATION, _) => self.own_steps(OPERATION, name),
-            (PATCH, CHANGE_FAILED) => self.own_steps(PATCH, name),
+            (PATCH, CHANGE_FAILED) => self
+                .revert_of_template(&item.cluster)
+                .map_or_else(|| self.own_steps(PATCH, name), |step| vec![step]),
             (STORAGE, NOT_RUNNING) => vec![Step::say(
                 "Correct its spec.target, unless it is for a machine that you will add",
             )],

@@ -24,15 +24,13 @@ impl Inventory {
             patches.sort_unstable();
             patches.dedup();
         }
-        let mut steps = Vec::new();
-        for patch in &patches {
-            steps.extend(self.own_steps(PATCH, patch));
-            if self.forbidden.contains(PATCH) {
-                steps.push(Step::say(format!(
-                    "Revert or correct patch {patch}, in Git if it comes from there"
-                )));
-            }
-        }
+        let mut steps = match self.revert_of_template(&machine.cluster) {
+            Some(step) => vec![step],
+            None => patches
+                .iter()
+                .flat_map(|patch| self.revert_row(patch))
+                .collect(),
+        };
         if patches.is_empty() {
             steps.push(Step::say("Revert or correct the change that has failed. If you have just done so, wait until Ichor applies that"));
         } else if steps.is_empty() {
@@ -59,6 +57,16 @@ impl Inventory {
             );
         }
         steps
+    }
+
+    /// Returns the steps that revert one patch. A deleted patch has none.
+    fn revert_row(&self, patch: &str) -> Vec<Step> {
+        if self.forbidden.contains(PATCH) {
+            return vec![Step::say(format!(
+                "Revert or correct patch {patch}, in Git if it comes from there"
+            ))];
+        }
+        self.own_steps(PATCH, patch)
     }
 
     /// Returns the steps for the acceptance that a machine waits for.

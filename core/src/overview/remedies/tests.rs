@@ -134,6 +134,62 @@ fn the_revert_of_a_failed_patch_comes_before_another_try() {
 }
 
 #[test]
+fn the_patches_of_a_template_are_reverted_together() {
+    let changed = |mut machine: Value, patches: &[&str]| {
+        let edit = |name| json!({"id": 1, "kind": "Patch", "name": name, "action": "Added"});
+        let edits: Vec<_> = patches.iter().map(edit).collect();
+        let status = &mut machine["status"];
+        status["history"] = json!({"lastChange": {"seenAt": now(), "content": {"edits": edits}}});
+        status["awaitingAcceptance"] = json!([{"setting": "tryAgain", "value": "1"}]);
+        status["talosVersion"] = json!("v1.14.0");
+        machine
+    };
+    let failed = with(
+        machine("a", "NetworkTryFailed"),
+        &[
+            condition("ChangeFailed", "True", "Undone", ""),
+            condition("FailedPatches", "True", "ChangeFailed", "for-a"),
+        ],
+    );
+    let alone = "Revert patch for-a: kubectl delete talosconfigpatch for-a -n ichor-system";
+    let deleted = "Other machines wait with their own value of this setting. Revert all their patches, and correct any files \
+                   before the next apply: kubectl delete talosconfigpatch for-b for-a -n ichor-system";
+    let edited = "Other machines wait with their own value of this setting. Revert or correct patches for-b, for-a together, \
+                  in Git if they come from there.";
+    // The patches that machine b waits for, the generation of patch for-b, and the first step.
+    for (awaited, generation, want) in [
+        (&["for-b"][..], Some(1), deleted),
+        (&["for-b", "shared"], Some(1), deleted),
+        (&["for-b"], Some(2), edited),
+        (&["for-b"], None, alone),
+        (&["for-a", "for-b"], Some(1), alone),
+        (&["shared"], Some(1), alone),
+    ] {
+        let machines = [
+            changed(failed.clone(), &["for-a", "shared"]),
+            changed(machine("b", "NetworkTryFailed"), awaited),
+        ];
+        let mut all = inventory(cluster(), &machines);
+        for (name, generation) in [
+            ("for-a", Some(1)),
+            ("shared", Some(1)),
+            ("for-b", generation),
+        ] {
+            let Some(generation) = generation else {
+                continue;
+            };
+            let patch = json!({"metadata": {"name": name, "generation": generation}, "spec": {"clusterRef": {"name": "prod"}}});
+            let patch: TalosConfigPatch = serde_json::from_value(patch).expect("a patch");
+            let item = other("TalosConfigPatch", Level::Working);
+            all.insert(name, Digest::Patch(item, revert(&patch), None));
+        }
+        let steps = &status(&all)[0].1;
+        assert_eq!(steps.lines().next(), Some(want), "{awaited:?}");
+        assert_eq!(steps.lines().count(), 2, "{steps}");
+    }
+}
+
+#[test]
 fn no_reboot_is_advised_while_an_operation_does_it_or_would_refuse_it() {
     let pending = with(
         machine("a", "RebootRequired"),

@@ -81,6 +81,18 @@ async fn a_typo_in_a_template_stops_at_one_machine_until_it_is_corrected() -> Re
         .wait_for_message(first, "KubeletSpecController")
         .await?;
 
+    // The advice reverts all patches, and the failed one last.
+    let spared = hosts.iter().filter(|host| **host != first.name());
+    let names: Vec<_> = spared.copied().chain([first.name()]).collect();
+    let revert = format!("kubectl delete talosconfigpatch {} -n", names.join(" "));
+    eventually(&revert, async || {
+        let status = run("ichor status template").await?.out;
+        ensure!(status.contains(&revert), "{status}");
+        ensure_eq!(status.matches("kubectl delete").count(), 1);
+        Ok(Some(()))
+    })
+    .await?;
+
     let refused = cluster.accept(&["--yes"], "").await?;
     check_output(&refused, 3, &["cluster accept template --only tryAgain"])?;
     ensure_eq!(cluster.accepted_settings().await?, [""; 0]);
