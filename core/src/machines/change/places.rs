@@ -9,6 +9,7 @@ use crate::config::places::is_name_or_address;
 use crate::last_change::{ChangeState, Content, unproven_content};
 use crate::machines::Facts;
 use crate::machines::change::acceptance::is_drift;
+use ichor_crds::Acceptance;
 use ichor_machineconfig::Part;
 use kube::ResourceExt as _;
 use std::collections::BTreeSet;
@@ -27,7 +28,7 @@ impl<'a> NewValues<'a> {
 
     /// Returns the parts of an update, except those that return to a value that has worked.
     pub(super) fn of_update(facts: &Facts, update: &'a Update) -> Self {
-        if ChangeState::of(&facts.machine) == ChangeState::Settled && is_drift(facts, update) {
+        if restores_working_values(facts, update) {
             return Self::NONE;
         }
         let others = facts.others.unsettled.iter().map(|other| other.object());
@@ -74,6 +75,19 @@ impl<'a> NewValues<'a> {
         }
         Content::Parts(reached)
     }
+}
+
+/// Whether an update only corrects drift. After a `tryAgain`, the machine may have settled with a value
+/// that never worked, and the drift may be a person's repair.
+fn restores_working_values(facts: &Facts, update: &Update) -> bool {
+    let has_try_again = facts
+        .cluster
+        .iter()
+        .flat_map(|cluster| &cluster.spec.accept)
+        .any(|entry| entry.setting == Acceptance::TRY_AGAIN);
+    ChangeState::of(&facts.machine) == ChangeState::Settled
+        && is_drift(facts, update)
+        && !has_try_again
 }
 
 fn has_place_of<'a>(part: &Part, new: impl IntoIterator<Item = &'a Part>) -> bool {

@@ -62,6 +62,18 @@ fn a_consent_or_one_corrected_patch_lets_one_more_worker_try() {
 }
 
 #[test]
+fn a_repair_by_hand_stays_while_the_next_machine_fails_with_its_own_value() {
+    let events = [Edit(Sysctl, Unusable), Accept];
+    assert_eq!(after(SIX, &events).broken().len(), 2);
+    for index in after(SIX, &events).broken() {
+        let mut world = after(SIX, &events);
+        world.repair(index);
+        world.run(2 * LONG);
+        assert_eq!(world.broken().len(), 1, "machine {index}");
+    }
+}
+
+#[test]
 fn one_worker_boots_first_and_the_others_follow_in_batches() {
     let workers = Size::outside(1, 5);
     let mut world = World::with_own_values(0, workers);

@@ -66,6 +66,13 @@ thread_local! {
     static SOURCES: RefCell<HashMap<LastChange, Vec<String>>> = RefCell::default();
 }
 
+impl Target {
+    /// Whether no other machine has the same value for this part.
+    pub(crate) fn has_own_value(self, (at, _): Part) -> bool {
+        self.number.is_some() && at != Setting::Label as usize && at != Setting::Link as usize
+    }
+}
+
 impl Value {
     pub(crate) fn is_bad(self) -> bool {
         matches!(

@@ -40,7 +40,12 @@ impl World {
                 let is_removal_for_other_role = part.0 == Setting::Needed as usize
                     && !machine.is_installed
                     && machine.target.role != other.target.role;
-                if other.corrected.contains(&part) || is_removal_for_other_role {
+                // A new machine needs its own value at each place that the others had before.
+                let is_own_first_value = !machine.is_installed && other.edited_to.contains(&part);
+                if other.corrected.contains(&part)
+                    || is_removal_for_other_role
+                    || is_own_first_value
+                {
                     continue;
                 }
                 let text = format!("{UNSAFE}: a second machine is exposed to {part:?}");
@@ -49,8 +54,13 @@ impl World {
                 self.require(!other.repaired_from.contains(&part), &text);
             }
             // Nothing records what a new machine gets.
-            if self.machines[index].is_installed {
-                self.machines[index].exposed_to.push(part);
+            let machine = &mut self.machines[index];
+            if machine.is_installed {
+                machine.exposed_to.push(part);
+                machine.edited_to.retain(|edited| *edited != part);
+                if machine.target.has_own_value(part) && runs.0[part.0] != Value::Absent {
+                    machine.edited_to.push(part);
+                }
             }
         }
     }

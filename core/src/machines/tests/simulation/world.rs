@@ -124,6 +124,8 @@ pub struct Machine {
     pub configured_at: Duration,
     /// The bad parts that Ichor has sent it while it worked, and that it still has.
     pub exposed_to: Vec<Part>,
+    /// The bad parts whose last exposure has replaced a value of the machine's own.
+    pub edited_to: Vec<Part>,
     /// Those that a person has taken from it, and that are still declared.
     pub repaired_from: Vec<Part>,
     /// The parts that it has got under the acceptance `stage`, and that it still has.
@@ -338,6 +340,7 @@ impl World {
             changed_at: None,
             configured_at: Duration::ZERO,
             exposed_to: Vec::new(),
+            edited_to: Vec::new(),
             repaired_from: Vec::new(),
             staged_by_consent: Vec::new(),
         });
