@@ -6,10 +6,8 @@
 
 use crate::config::configuration::{Rendered, Update};
 use crate::config::places::is_name_or_address;
-use crate::last_change::{ChangeState, Content, unproven_content};
+use crate::last_change::{Content, unproven_content};
 use crate::machines::Facts;
-use crate::machines::change::acceptance::is_drift;
-use ichor_crds::Acceptance;
 use ichor_machineconfig::Part;
 use kube::ResourceExt as _;
 use std::collections::BTreeSet;
@@ -26,11 +24,9 @@ impl<'a> NewValues<'a> {
     /// Values that no place holds.
     pub(super) const NONE: Self = Self::Parts(Vec::new());
 
-    /// Returns the parts of an update, except those that return to a value that has worked.
+    /// Returns the parts of an update, except those that return to a value that has worked. The
+    /// correction of drift is no such return, because a person may have removed a value that never worked.
     pub(super) fn of_update(facts: &Facts, update: &'a Update) -> Self {
-        if restores_working_values(facts, update) {
-            return Self::NONE;
-        }
         let others = facts.others.unsettled.iter().map(|other| other.object());
         let unproven: Vec<Content> = others
             .chain([&facts.machine])
@@ -75,19 +71,6 @@ impl<'a> NewValues<'a> {
         }
         Content::Parts(reached)
     }
-}
-
-/// Whether an update only corrects drift. After a `tryAgain`, the machine may have settled with a value
-/// that never worked, and the drift may be a person's repair.
-fn restores_working_values(facts: &Facts, update: &Update) -> bool {
-    let has_try_again = facts
-        .cluster
-        .iter()
-        .flat_map(|cluster| &cluster.spec.accept)
-        .any(|entry| entry.setting == Acceptance::TRY_AGAIN);
-    ChangeState::of(&facts.machine) == ChangeState::Settled
-        && is_drift(facts, update)
-        && !has_try_again
 }
 
 fn has_place_of<'a>(part: &Part, new: impl IntoIterator<Item = &'a Part>) -> bool {

@@ -124,7 +124,7 @@ fn an_unknown_render_and_a_record_without_marked_items_hold_too() {
 }
 
 #[test]
-fn a_revert_drift_and_a_repair_for_other_control_planes_get_through() {
+fn a_revert_and_a_repair_for_other_control_planes_get_through() {
     let (old, bad, own) = (sysctl("a", "0"), sysctl("a", "1"), sysctl("a", "2"));
     let held = || beside(member(joined("worker"), &own, &old), failed("", &bad), &bad);
     assert!(is_held(&held()));
@@ -145,7 +145,7 @@ fn a_revert_drift_and_a_repair_for_other_control_planes_get_through() {
         .hash()
         .to_owned();
     drifted.machine.status.get_or_insert_default().applied_hash = Some(hash);
-    assert!(!is_held(&drifted), "drift");
+    assert!(is_held(&drifted), "drift, which may be a repair by hand");
 
     let mut opening = held();
     if let Comparison::Update(update) = &mut super::upkeep::upkeep(&mut opening).comparison {
