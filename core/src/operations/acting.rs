@@ -14,6 +14,7 @@ use crate::talos::calls::Method;
 use crate::talos::membership::is_powered_off;
 use crate::{MachineExt as _, OperationExt as _, Parsed};
 use ichor_crds::conditions::machine::CHANGE_PENDING;
+use ichor_crds::conditions::reclaim::UNREACHABLE;
 use ichor_crds::{
     MachineOperationPhase, MachineOperationStatus, MachineReclaim, TalosMachine, TalosOperation,
     is_copied,
@@ -223,9 +224,19 @@ pub(crate) fn expects_return<'a>(
         let has_returned = |entry: &MachineOperationStatus| {
             machine.metadata.name.as_ref() == Some(&entry.name) && is_back(entry)
         };
-        operation.failure_reason().is_none()
-            && !(reboots_machines(operation) && operation.entries().iter().any(has_returned))
+        let needs_no_time =
+            operation.entries().iter().any(has_returned) || awaits_contact(operation, machine);
+        operation.failure_reason().is_none() && !(reboots_machines(operation) && needs_no_time)
     })
+}
+
+/// Whether an operation waits for a silent machine, and has sent nothing to `machine`. That wait has no
+/// time limit, so it must not delay the verdict on a change that has stopped the machine.
+fn awaits_contact(operation: &TalosOperation, machine: &TalosMachine) -> bool {
+    let has_sent = operation.entries().iter().any(|entry| {
+        machine.metadata.name.as_ref() == Some(&entry.name) && entry.recorded_request.is_some()
+    });
+    waiting_reason(operation) == Some(UNREACHABLE) && !has_sent
 }
 
 /// Returns the entry of the completed power-off that has ended the last known boot of a machine

@@ -666,3 +666,16 @@ fn a_change_is_not_staged_on_a_record_that_only_the_store_still_has() {
         Run(3),
     ]);
 }
+
+#[test]
+fn a_reboot_that_waits_for_a_dead_machine_does_not_keep_the_stages_of_the_others() {
+    play(&[
+        Do(Edit(Env, Kills)),
+        Run(2),
+        Do(Stage),
+        Run(2),
+        Do(Reboot(3)),
+        Do(RebootByIchor(3)),
+        Run(10),
+    ]);
+}
