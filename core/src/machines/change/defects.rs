@@ -9,7 +9,7 @@
 
 use super::servers;
 use super::suspicion::{is_accepted, is_own_reading, runs_unproven};
-use crate::last_change::{self, ServerKind, controller_warning, has_failed_check};
+use crate::last_change::{self, LastChange, ServerKind, controller_warning, has_failed_check};
 use crate::machines::{ControllerLog, Facts, Reading};
 use crate::talos::controllers::{self, Failed, Part, Purpose};
 use crate::talos::membership::health;
@@ -213,8 +213,12 @@ pub(super) fn describe(facts: &Facts) -> Option<String> {
 
 /// Returns the failing controllers that the next boot needs and that a change of Ichor has broken.
 fn blamed_controllers(facts: &Facts) -> Vec<Failed> {
+    // The log begins with the boot of a staged change. If the machine was silent until a repair by hand,
+    // no reading has seen the fault before the configuration changed again.
+    let last = LastChange::of(&facts.machine);
+    let has_failed_in_boot = last.was_staged() && last.state().failure().is_some();
     let is_by_change = |failed: &&Failed| {
-        let began_with_change = runs_unproven(facts) && !failed.is_older;
+        let began_with_change = runs_unproven(facts) && (!failed.is_older || has_failed_in_boot);
         failed.breaks_boot()
             && (began_with_change
                 || last_change::failed_controllers(&facts.machine)

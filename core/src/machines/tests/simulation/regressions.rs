@@ -14,6 +14,9 @@ use super::scenario::Fault::{
 use super::scenario::Step::{Do, First, Inject, OnlyWorkers, Run};
 use super::scenario::{play, play_unless_inherited};
 use super::schedule::Work::{Machine, Operations};
+use super::world::World;
+use crate::common::accessors::waiting_reason;
+use ichor_crds::conditions::reclaim::UNREACHABLE;
 
 #[test]
 fn the_fault_of_a_try_that_locked_ichor_out_does_not_hide_that_of_the_next() {
@@ -669,13 +672,30 @@ fn a_change_is_not_staged_on_a_record_that_only_the_store_still_has() {
 
 #[test]
 fn a_reboot_that_waits_for_a_dead_machine_does_not_keep_the_stages_of_the_others() {
+    let mut world = World::new(0);
+    for event in [Edit(Env, Kills), Stage] {
+        world.happen(event);
+        world.run(3);
+    }
+    assert!(world.machines.iter().all(|machine| machine.saved.kill()));
+    world.happen(Reboot(3));
+    world.happen(RebootByIchor(3));
+    world.run(10);
+    assert_eq!(waiting_reason(&world.operations[0]), Some(UNREACHABLE));
+    world.check_disks_at_rest();
+}
+
+#[test]
+fn a_fault_that_a_silent_boot_has_hidden_fails_the_part_that_is_sent_again() {
     play(&[
         Do(Edit(Env, Kills)),
-        Run(2),
-        Do(Stage),
-        Run(2),
-        Do(Reboot(3)),
-        Do(RebootByIchor(3)),
+        Do(Edit(Sysctl, Unusable)),
+        Run(3),
+        Do(Deliver(3)),
         Run(10),
+        Do(Edit(Env, Absent)),
+        Run(3),
+        Do(Repair),
+        Run(20),
     ]);
 }
