@@ -50,12 +50,12 @@ fn choices(config: &Config) -> Option<Vec<Install>> {
 
 /// Parses a condition such as `disk.serial == "S4"` or `"/dev/disk/by-id/x" in disk.symlinks`.
 fn parse_condition(condition: &str) -> Option<Install> {
-    let (property, quoted) = match condition.trim().strip_suffix("in disk.symlinks") {
-        Some(quoted) => ("dev_path", quoted),
-        None => {
-            let (name, quoted) = condition.split_once("==")?;
-            (name.trim().strip_prefix("disk.")?, quoted)
-        }
+    let (property, quoted) = if let Some(quoted) = condition.trim().strip_suffix("in disk.symlinks")
+    {
+        ("dev_path", quoted)
+    } else {
+        let (name, quoted) = condition.split_once("==")?;
+        (name.trim().strip_prefix("disk.")?, quoted)
     };
     choice(property, super::selector::literal(quoted.trim())?)
 }

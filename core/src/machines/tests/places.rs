@@ -42,7 +42,8 @@ fn failed(before: &str, after: &str) -> TalosMachine {
 fn spec_accepts_all(facts: &mut Facts) {
     if let Plan::Report(report) = plan(facts) {
         let awaited = report.status.awaiting_acceptance.iter();
-        super::upkeep::spec(facts).accept = awaited.map(|it| it.acceptance()).collect();
+        super::upkeep::spec(facts).accept =
+            awaited.map(ichor_crds::RiskyChange::acceptance).collect();
     }
 }
 

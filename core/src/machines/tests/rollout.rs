@@ -237,16 +237,17 @@ fn a_change_needs_a_reboot_only_if_the_first_machine_reboots_because_of_it() {
         facts.requests.actor = Some(Actor::Operation("reboot".to_owned()));
         facts
     };
+    let later = seen(1, "boot-1", true);
     let kept = Outcome::KeptRunning(1);
     for (what, read, want) in [
         ("at once", None, Outcome::Rebooted),
-        ("later", Some((20, seen(1, "boot-1", true))), kept.clone()),
-        ("by an operation", Some((5, asked)), kept),
+        ("later", Some((20, &later)), kept.clone()),
+        ("by an operation", Some((5, &asked)), kept),
     ] {
         let mut all = Changes::new();
         assert!(all.begin(turn(1, "a"), 0));
         if let Some((second, facts)) = read {
-            assert_eq!(all.read(&facts, second), WATCHED, "{what}");
+            assert_eq!(all.read(facts, second), WATCHED, "{what}");
         }
         let rebooted = seen(1, "boot-2", true);
         assert_eq!(all.read(&rebooted, 60), WATCHED, "{what}");

@@ -160,7 +160,7 @@ pub(super) const RULES_BEFORE_DRY_RUN: [Rule; 12] = [
     acceptance::update_hold,
     |facts, _, settings| gate_hold(facts, settings),
     repair_by_hand,
-    fault_of_try,
+    undecided_fault,
 ];
 pub(super) const RULES_AFTER_DRY_RUN: [Rule; 5] = [
     dry_run,
@@ -367,11 +367,14 @@ fn installation(_: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold>
     (!paths.is_empty()).then(|| hold.with_recheck(settings.probe))
 }
 
-/// `ChangePending`: a try that locked Ichor out may have broken a controller, too. Until that restarts, its failure would count as older than
-/// the next change, and hide the same fault in it.
-fn fault_of_try(facts: &Facts, _: &Upkeep, settings: &Settings) -> Option<Hold> {
-    let text = "the change begins when Talos has restarted a controller that failed before the rollback, within about 90 seconds";
-    (has_failed_try(&facts.machine) && defects::has_undecided_fault(facts))
+/// `ChangePending`: a try that locked Ichor out may have broken a controller, too, and so may a value that a person has since removed
+/// by hand. Until that controller restarts, its failure would count as older than the next change, and hide the same fault in it.
+fn undecided_fault(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
+    let text = "the change begins when Talos has restarted a controller that failed with the previous configuration, within about 90 seconds";
+    let is_drift = upkeep
+        .update()
+        .is_some_and(|update| acceptance::is_drift(facts, update));
+    ((has_failed_try(&facts.machine) || is_drift) && defects::has_undecided_fault(facts))
         .then(|| Hold::time(reason::CHANGE_PENDING, text, settings.watch))
 }
 

@@ -29,6 +29,14 @@ async fn newest(user: &Kubectl, title: &str, outcome: &str) -> Result<Value> {
     .await
 }
 
+/// Edits the patch `tuning` with `kubectl --record`, which stores the whole command line as the cause.
+async fn edit_with_record(user: &Kubectl, text: &str) -> Result<String> {
+    let edit = json!({"spec": {"patch": text}}).to_string();
+    let patch = ["patch", "talosconfigpatch", "tuning", "-n", NAMESPACE];
+    let flags = ["--type=merge", "--record", "-p", &edit];
+    user.run(&[&patch[..], &flags].concat()).await
+}
+
 #[tokio::test]
 async fn the_history_outlives_the_events_and_the_controller() -> Result<()> {
     let (plane, options) = World::exclusive(common::ichor()).await?;
@@ -74,19 +82,7 @@ async fn the_history_outlives_the_events_and_the_controller() -> Result<()> {
     let failed = newest(&bob, "Patch tuning edited", "Failed").await?;
     ensure_eq!(failed["users"], json!(["bob"]));
     ensure!(!failed.to_string().contains("ticket"), "{failed}");
-    let revert = json!({"spec": {"patch": format!("{good} # password: hunter8")}}).to_string();
-    let recorded = [
-        "patch",
-        "talosconfigpatch",
-        "tuning",
-        "-n",
-        NAMESPACE,
-        "--type=merge",
-        "--record",
-        "-p",
-        &revert,
-    ];
-    alice.run(&recorded).await?;
+    edit_with_record(&alice, &format!("{good} # password: hunter8")).await?;
     newest(&alice, "Patch tuning edited", "Applied").await?;
 
     let worker = cluster.fleet.node(WORKER)?;

@@ -64,7 +64,7 @@ impl World {
         match self.script.below(62) {
             0..3 => Event::Edit(Setting::Sysctl, live),
             3..7 => Event::Edit(Setting::Env, value),
-            7 => Event::Edit(Setting::Name, or_absent(Value::Sickens)),
+            7 | 57 => Event::Edit(Setting::Name, or_absent(Value::Sickens)),
             8..11 => Event::Edit(Setting::Label, or_absent(Value::Good)),
             11 => Event::Edit(Setting::Remedy, Value::Good),
             12..14 => Event::Pause(value == Value::Kills),
@@ -92,7 +92,6 @@ impl World {
             52..54 => Event::Stage,
             54 => Event::Unstage,
             55..57 => Event::Edit(Setting::Needed, or_absent(Value::Sickens)),
-            57 => Event::Edit(Setting::Name, or_absent(Value::Sickens)),
             58..60 => Event::CorrectOne,
             _ => Event::Restart,
         }

@@ -699,3 +699,16 @@ fn a_fault_that_a_silent_boot_has_hidden_fails_the_part_that_is_sent_again() {
         Run(20),
     ]);
 }
+
+#[test]
+fn an_accepted_change_fails_again_if_it_returns_after_a_repair_by_hand() {
+    let mut world = World::new(0);
+    world.happen(Edit(Sysctl, Unusable));
+    world.run(8);
+    let broken = world.broken();
+    world.happen(Accept);
+    world.run(1);
+    world.repair(broken[0]);
+    world.run(20);
+    assert_eq!(world.broken().len(), 1);
+}
