@@ -58,7 +58,7 @@ endif
 test: ## Run the unit tests, the simulations, and the integration tests that guard a wipe, a key or the main path
 	@scripts/tools linux cargo go cc npm
 	@$(call tier,test-programs -- test-rust)
-	@echo "make test-more adds the other integration tests, crash points, the upgrade from the last release, conformance, the simulator's replay, the Go tests and the browser."
+	@echo "make test-more adds most other integration tests, crash points, the upgrade from the last release, conformance, the simulator's replay, the Go tests and the browser."
 test-more: ## Run most tests that `make test` leaves out, with a sample of the crash points; as root with apt, install Chromium, curl and zstd
 	@scripts/tools linux cargo go cc npm chromium curl zstd
 	@$(call tier,programs -- test-replay+test-go test-more-rust)
