@@ -1,9 +1,9 @@
 //! A machine configuration and its documents.
 
-use crate::decode::{decode, short};
-use crate::limits::MAX_NODES;
-use crate::schema::{self, Kind, MAIN};
-use crate::yaml::{self, Data, Node};
+use crate::parse::decode::{decode, short};
+use crate::parse::limits::MAX_NODES;
+use crate::parse::yaml::{self, Data, Node};
+use crate::talos::schema::{self, Kind, MAIN};
 use crate::{Allowed, Error};
 use serde_json::Value;
 use std::borrow::Cow;

@@ -5,72 +5,44 @@
 //! `data/talos.json`, which `tests/go/oracle` generates from Talos's published types. `data/since.json` has the release that has
 //! introduced each kind and field.
 
-mod allowed;
-mod arguments;
-mod component;
-mod conceal;
+mod check;
+mod compare;
 mod config;
-mod decode;
-mod delete;
-mod derive;
-mod diff;
-mod effects;
-mod encryption;
-mod entries;
-mod error;
-pub mod firewall;
-mod inventory;
-mod keys;
-mod leaf;
-mod limits;
-mod lists;
 mod merge;
-mod merged;
-pub mod network;
-mod node;
-mod normalize;
-mod patch;
-mod places;
-mod protect;
-mod reject;
+mod parse;
 mod render;
-mod sample;
-mod schema;
-mod secrets;
-mod spelling;
-mod trust;
-mod typos;
-mod unknown;
-mod yaml;
+mod settings;
+mod talos;
 
-pub use allowed::Allowed;
-pub use arguments::argument_number;
-pub use component::{Component, at_version, image_version, without_variant};
-pub use conceal::Concealed;
-pub use config::{Config, Document};
-pub use derive::{Secrecy, Setting, derive, patch_text};
-pub use diff::{DIFFERENCES_MAX, Difference, diff, effect, hidden_texts};
-pub use effects::{CRI_FILE, Effect};
-pub use encryption::Encryption;
-pub use entries::Issuers;
-pub use error::Error;
-pub use inventory::{Inventory, Part};
-pub use keys::Keys;
-pub use leaf::size_comparison;
-pub use merged::MergedField;
-pub use patch::{MergeConflict, Patch, RankedPatch, Written, merge_conflicts};
-pub use protect::{Circumstances, Forbidden, Protected, Trial, protected_changes};
-pub use reject::{
+pub use check::protect::{Circumstances, Forbidden, Protected, Trial, protected_changes};
+pub use check::reject::{
     DENIED_API_SERVER_ARGUMENTS, Finding, Rejection, Weight, findings, findings_allowing,
     is_label_key, is_label_value, repeated_customization, repeated_items, size_in_bytes,
     size_problem, static_pod_files, subnet_problems,
 };
+pub use compare::conceal::Concealed;
+pub use compare::derive::{Secrecy, Setting, derive, patch_text};
+pub use compare::diff::{DIFFERENCES_MAX, Difference, diff, effect, hidden_texts};
+pub use compare::inventory::{Inventory, Part};
+pub use compare::unknown::is_in_setting;
+pub use config::{Config, Document};
+pub use merge::merged::MergedField;
+pub use merge::patch::{MergeConflict, Patch, RankedPatch, Written, merge_conflicts};
+pub use parse::allowed::Allowed;
+pub use parse::error::Error;
+pub use parse::leaf::size_comparison;
+pub use parse::typos::Typos;
 pub use render::{
     Input, RenderError, Running, Skipped, disk_expression, kubernetes_version, render,
     render_noting,
 };
-pub use sample::{CONTRACTS, contract_of, sample};
-pub use secrets::{Secrets, SecretsError};
-pub use trust::{Trust, is_same_pem};
-pub use typos::Typos;
-pub use unknown::is_in_setting;
+pub use settings::arguments::argument_number;
+pub use settings::component::{Component, at_version, image_version, without_variant};
+pub use settings::encryption::Encryption;
+pub use settings::entries::Issuers;
+pub use settings::keys::Keys;
+pub use settings::sample::{CONTRACTS, contract_of, sample};
+pub use settings::secrets::{Secrets, SecretsError};
+pub use settings::trust::{Trust, is_same_pem};
+pub use settings::{firewall, network};
+pub use talos::effects::{CRI_FILE, Effect};

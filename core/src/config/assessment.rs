@@ -1,7 +1,7 @@
 //! Decides whether a change applies at once on a machine, or needs a reboot or a wipe
 //! [compare-by-meaning].
 //!
-//! The table of effects (`machineconfig/src/effects.rs`) gives the worst case for each setting. A
+//! The table of effects (`machineconfig/src/talos/effects.rs`) gives the worst case for each setting. A
 //! machine may need less, depending on its Talos version, its disks and the order of its lists.
 
 use super::lookup::{MAIN, find};

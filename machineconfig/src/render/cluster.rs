@@ -2,8 +2,8 @@
 
 use super::Input;
 use super::draft::Draft;
-use crate::leaf::host;
-use crate::schema::{MAIN, SAFEGUARDS};
+use crate::parse::leaf::host;
+use crate::talos::schema::{MAIN, SAFEGUARDS};
 use crate::{Component, Config, Encryption, Secrets, Trust};
 use ichor_crds::{ClusterCa, CniHandover, CniProvider, TalosCluster, TalosClusterSpec};
 use serde_json::json;

@@ -2,8 +2,8 @@
 
 use crate::Error;
 use crate::config::{Config, Document};
-use crate::sample::default_config;
-use crate::yaml::Node;
+use crate::parse::yaml::Node;
+use crate::settings::sample::default_config;
 use serde_json::{Map, Value};
 
 /// Talos's default configuration for a contract and a role, whose placeholders and defaults are replaced.

@@ -2,8 +2,8 @@
 
 use super::draft::Draft;
 use super::{Input, RenderError};
-use crate::leaf::size_comparison;
-use crate::schema::MAIN;
+use crate::parse::leaf::size_comparison;
+use crate::talos::schema::MAIN;
 use ichor_crds::Install;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;

@@ -5,8 +5,8 @@
 //! decides whether they are written in the main document or in separate documents.
 
 use crate::config::Id;
-use crate::places::{Group, Place};
-use crate::schema::MAIN;
+use crate::settings::places::{Group, Place};
+use crate::talos::schema::MAIN;
 use crate::{Config, Encryption, Keys, Secrets};
 use serde_json::{Value, json};
 

@@ -2,7 +2,7 @@
 
 use super::RenderError;
 use super::draft::Draft;
-use crate::schema::MAIN;
+use crate::talos::schema::MAIN;
 use ichor_crds::{Taint, TalosMachineSpec, UserVolume, VolumeKey, kubelet_may_set};
 use serde_json::{Map, json};
 

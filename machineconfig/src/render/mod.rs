@@ -15,8 +15,8 @@ pub use error::RenderError;
 pub use install::disk_expression;
 pub use running::{Running, kubernetes_version};
 
-use crate::delete::Missing;
-use crate::{Config, RankedPatch, Secrets, sample};
+use crate::merge::delete::Missing;
+use crate::{Config, RankedPatch, Secrets, settings::sample};
 use draft::Draft;
 use ichor_crds::{MachineRole, TalosCluster, TalosMachineSpec, UserVolume};
 use std::collections::HashSet;
@@ -133,7 +133,8 @@ fn draft(input: &Input<'_>) -> Result<Draft, RenderError> {
         problem: "is required: controlplane or worker",
     })?;
     let control_plane = role == MachineRole::ControlPlane;
-    let draft = crate::schema::minor(contract).and_then(|minor| Draft::new(minor, control_plane));
+    let draft =
+        crate::talos::schema::minor(contract).and_then(|minor| Draft::new(minor, control_plane));
     draft.ok_or_else(|| RenderError::Contract {
         contract: contract.to_owned(),
     })

@@ -2,8 +2,8 @@
 
 use super::RenderError;
 use super::draft::Draft;
-use crate::network::ALIAS;
-use crate::schema::MAIN;
+use crate::settings::network::ALIAS;
+use crate::talos::schema::MAIN;
 use ichor_crds::{MachineAddressing, MachineNetwork, TalosMachineSpec};
 use serde_json::{Value, json};
 

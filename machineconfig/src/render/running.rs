@@ -1,8 +1,10 @@
 //! The versions that a machine runs. Only operations change them, so they take precedence over those of the specs.
 
 use crate::Config;
-use crate::component::{Component, at_version, image_version, version_numbers, without_variant};
-use crate::schema::MAIN;
+use crate::settings::component::{
+    Component, at_version, image_version, version_numbers, without_variant,
+};
+use crate::talos::schema::MAIN;
 
 /// What a machine runs. Empty for a new machine that gets the versions of its cluster.
 #[derive(Clone, Copy, Debug, Default)]

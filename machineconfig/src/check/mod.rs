@@ -1,0 +1,5 @@
+//! Finds what a patch may not change, and what Talos would reject.
+
+pub(crate) mod node;
+pub(crate) mod protect;
+pub(crate) mod reject;
