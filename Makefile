@@ -167,13 +167,21 @@ advisories: ## Check the Rust and npm dependencies for security advisories (need
 generate: ## Write the generated files: CRDs, JSON schemas, files of the chart, table of Talos's types, and generated parts of the docs
 	@scripts/tools linux cargo go cc
 	@$(GO) scripts/go-build oracle
-	@target/go/oracle schema >machineconfig/data/talos.json
-	@target/go/oracle kubelet-schema >machineconfig/data/kubelet.json
+	@target/go/oracle write-facts --folder machineconfig/data
 	@cargo run --quiet --locked -p ichor-crds --example generate
 	@ICHOR_GENERATE=1 cargo test --quiet $(ALL) --lib -- the_webhook_configurations the_alert_tests_use_the_series the_committed_reference the_committed_schemas
 	@scripts/chart-files
 	@ICHOR_GENERATE=1 $(INTEGRATION) --quiet -- no_field the_document
 	@scripts/walk --write
+
+MACHINERY := github.com/siderolabs/talos/pkg/machinery
+.PHONY: newest-talos
+newest-talos: ## Move to the newest release or pre-release of Talos's library, and list the facts that have no judgement (needs the network)
+	@scripts/tools linux cargo go cc
+	@newest=$$($(GO) go -C tests/go list -m -versions $(MACHINERY) | awk '{print $$NF}') && $(GO) go -C tests/go get $(MACHINERY)/...@$$newest
+	@$(GO) scripts/go-build oracle
+	@target/go/oracle write-facts --folder machineconfig/data
+	@cargo test --quiet --locked -p ichor-core --lib every_fact_of_talos_is_judged
 
 .PHONY: manual
 manual: ## Build the manual as a site with search in target/manual/site, and check its links (SOURCE=address of the repository)

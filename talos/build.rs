@@ -5,13 +5,15 @@ use prost_types::field_descriptor_proto::Label;
 
 /// The lists that the client reads or sends. An empty element has two bytes on the wire and up to a hundred in memory,
 /// so all other lists are left out of its messages, and prost skips them.
-const LISTS: [&str; 18] = [
+const LISTS: [&str; 21] = [
     "addresses",
     "alt_names",
+    "args",
     "cpu",
     "details",
     "errors",
     "events",
+    "extra_args",
     "ids",
     "keys",
     "members",
@@ -23,6 +25,7 @@ const LISTS: [&str; 18] = [
     "symlinks",
     "system_partitions_to_wipe",
     "unmet_conditions",
+    "values",
     "warnings",
 ];
 

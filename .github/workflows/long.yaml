@@ -1,4 +1,4 @@
-# The advisories, the tests that are too long for every change, and both tiers with the Kubernetes of tests/go/go.mod.
+# The advisories, the newest library of Talos, the tests that are too long for every change, and both tiers with the Kubernetes of tests/go/go.mod.
 name: long
 on:
   schedule: [{cron: "0 2 * * 6"}]
@@ -16,7 +16,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [crash, fuzz, limits, simulate, soak, test-releases, test test-more test-rights test-slow]
+        target: [crash, fuzz, limits, newest-talos, simulate, soak, test-releases, test test-more test-rights test-slow]
     runs-on: ubuntu-24.04
     timeout-minutes: 360
     env:

@@ -4,7 +4,7 @@
 //! certificate signing request [key-stays-with-requester].
 
 use crate::authority::CertificateAuthority;
-use crate::bundle::create::{ecdsa_key, ed25519_key};
+use crate::bundle::create::{ed25519_key, p256_key};
 use crate::mint::{MintError, client_params, validity};
 use crate::{keys, x509};
 use jiff::{SignedDuration, Timestamp};
@@ -31,7 +31,7 @@ impl PrivateKey {
 
     /// Creates an ECDSA key on P-256, as in the kubeconfigs of Talos.
     pub fn for_kubernetes() -> Result<Self, MintError> {
-        Self::from_pem(&ecdsa_key().map_err(sign_error)?)
+        Self::from_pem(&p256_key().map_err(sign_error)?)
     }
 
     /// Reads a key that [`Self::pem`] returned.

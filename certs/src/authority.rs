@@ -1,5 +1,6 @@
 //! Certificate authorities with their private keys.
 
+use crate::KeyKind;
 use crate::keys::{self, KeyError};
 use crate::x509::{self, Validity};
 use jiff::Timestamp;
@@ -46,6 +47,7 @@ pub enum AuthorityError {
 pub struct CertificateAuthority {
     certificate: CertificateDer<'static>,
     key: SigningKey,
+    kind: KeyKind,
     validity: Validity,
     key_identifier: Option<Vec<u8>>,
     /// During a rotation, the certificate of the other CA.
@@ -85,11 +87,12 @@ impl CertificateAuthority {
         }
         let point = parsed.public_key().subject_public_key.data.as_ref();
         let pkcs8 = keys::private_key(key, point)?;
-        let key = signing_key(&pkcs8, &parsed)?;
+        let (key, kind) = signing_key(&pkcs8, &parsed)?;
         let key_identifier = x509::subject_key_identifier(&parsed).map(<[u8]>::to_vec);
         Ok(Self {
             certificate: der.clone(),
             key,
+            kind,
             validity,
             key_identifier,
             accepted: Vec::new(),
@@ -129,6 +132,11 @@ impl CertificateAuthority {
         keys::key_pem(self.key.0.serialized_der())
     }
 
+    /// The algorithm of the key.
+    pub fn kind(&self) -> KeyKind {
+        self.kind
+    }
+
     /// Start of the validity.
     pub fn not_before(&self) -> Timestamp {
         self.validity.not_before
@@ -164,21 +172,17 @@ impl CertificateAuthority {
 fn signing_key(
     pkcs8: &[u8],
     certificate: &x509_parser::certificate::X509Certificate<'_>,
-) -> Result<SigningKey, AuthorityError> {
-    let algorithms: [&'static rcgen::SignatureAlgorithm; 4] = [
-        &rcgen::PKCS_ED25519,
-        &rcgen::PKCS_ECDSA_P256_SHA256,
-        &rcgen::PKCS_ECDSA_P384_SHA384,
-        &rcgen::PKCS_RSA_SHA256,
-    ];
+) -> Result<(SigningKey, KeyKind), AuthorityError> {
     let der = PrivatePkcs8KeyDer::from(pkcs8);
-    let key = algorithms
+    let (key, kind) = KeyKind::ALL
         .into_iter()
-        .find_map(|algorithm| KeyPair::from_pkcs8_der_and_sign_algo(&der, algorithm).ok())
-        .map(SigningKey)
+        .find_map(|kind| {
+            let pair = KeyPair::from_pkcs8_der_and_sign_algo(&der, kind.algorithm()).ok()?;
+            Some((SigningKey(pair), kind))
+        })
         .ok_or(AuthorityError::KeyUnusable)?;
     if key.0.subject_public_key_info() == certificate.public_key().raw {
-        Ok(key)
+        Ok((key, kind))
     } else {
         Err(AuthorityError::KeyMismatch)
     }

@@ -7,7 +7,7 @@ mod pair;
 mod values;
 
 pub(crate) use create::CreateError;
-pub use create::create;
+pub use create::{CaKeys, create};
 pub use pair::CaPair;
 pub use values::ValueError;
 

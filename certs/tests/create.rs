@@ -9,7 +9,7 @@ use crate::common::{golden, now};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use ichor_certs::mint::mint_client;
-use ichor_certs::{Role, SecretsBundle, bundle, keys};
+use ichor_certs::{KeyKind, Role, SecretsBundle, bundle, keys};
 use std::collections::BTreeSet;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
@@ -44,8 +44,13 @@ fn properties(pem: &str) -> String {
 
 #[test]
 fn a_new_bundle_differs_from_one_of_talos_only_in_its_random_values() {
-    let created = bundle::create(now()).expect("a bundle");
-    let reference = golden("v1.14.yaml");
+    compare(bundle::CaKeys::Ed25519AndP256, "v1.14.yaml");
+    compare(bundle::CaKeys::P384, "v1.15.yaml");
+}
+
+fn compare(keys: bundle::CaKeys, reference: &str) {
+    let created = bundle::create(keys, now()).expect("a bundle");
+    let reference = golden(reference);
     let (own, theirs) = (entries(&created), entries(&reference));
     let names = |entries: &[(&str, &str)]| -> Vec<String> {
         entries.iter().map(|(name, _)| (*name).to_owned()).collect()
@@ -71,4 +76,23 @@ fn a_new_bundle_differs_from_one_of_talos_only_in_its_random_values() {
     let ca = bundle.os_ca(now()).expect("a valid CA");
     mint_client(ca, Role::Admin, now()).expect("a client certificate");
     bundle.kubernetes_ca(now()).expect("a valid CA");
+}
+
+#[test]
+fn a_rotation_never_weakens_a_ca() {
+    use KeyKind::{Ed25519, P256, P384, Rsa};
+    for (old, prefers_p384, want) in [
+        (Ed25519, false, Ed25519),
+        (Ed25519, true, P384),
+        (P256, false, P256),
+        (P256, true, P384),
+        (P384, false, P384),
+        (Rsa, true, Rsa),
+    ] {
+        let kind = old.successor(prefers_p384);
+        let new = bundle::CaPair::create(bundle::Part::TalosApi, kind, now()).expect("a CA");
+        assert_eq!(new.kind(), want, "{old}");
+        assert!(!want.is_weaker_than(old), "{old}");
+    }
+    assert!(Ed25519.is_weaker_than(P384));
 }

@@ -76,7 +76,7 @@ pub struct TalosClusterSpec {
     #[schemars(length(max = 16))]
     #[x_kube(validation = Rule::new("self.matches('^v[0-9]+[.][0-9]+$')").message("must be a contract such as v1.14"))]
     pub version_contract: Option<String>,
-    /// Number of TalosConfigPatches with spec.contract v1.14 to expect. Machines keep their older configuration format until that many exist, so that no machine gets only some of the rewritten patches. Set by ichor config migrate.
+    /// Number of TalosConfigPatches whose spec.contract is the versionContract. Machines keep their older contract until that many exist, so that no machine gets only some of the rewritten patches. Set by ichor config migrate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub contract_patches: Option<i32>,

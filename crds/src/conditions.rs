@@ -90,6 +90,8 @@ pub const MACHINE_OFF: &str = "MachineOff";
 pub const MACHINES_NOT_READY: &str = "MachinesNotReady";
 /// Since a change of its servers, no name server or no time server of a TalosMachine responds. Only present while it is true.
 pub const SERVERS_UNREACHABLE: &str = "ServersUnreachable";
+/// A TalosMachine keeps its own value of a setting that Ichor has only just learned. It is also the reason.
+pub const SETTINGS_KEPT: &str = "SettingsKept";
 /// A TalosMachine has staged a change that has failed on another machine. Only present while it is true.
 pub const UNSAFE_TO_REBOOT: &str = "UnsafeToReboot";
 /// The installer of a TalosMachine has failed on this boot, and may have written to the disk. Only present while it is true.

@@ -72,7 +72,7 @@ pub use history::{
 pub use identity::{IdentityMatch, MachineIdentity};
 pub use machine::{
     Approval, ControllerFault, ControllerWarning, Delivery, DeliveryOutcome, EXPLANATION_MAX,
-    EncryptionRecord, FailedChange, HealthState, ImageRecord, InheritedEffects, Install,
+    EncryptionRecord, FailedChange, HealthState, Hosted, ImageRecord, InheritedEffects, Install,
     InstallationRecord, MachineAddressing, MachineHealth, MachineNetwork, RebootRecord,
     RestartSeries, Restarts, Route, ServersRecord, SettingsRecord, StagePurpose, StageState,
     StagedRecord, Taint, TalosMachine, TalosMachineSpec, TalosMachineStatus, TrialRecord,

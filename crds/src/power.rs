@@ -21,7 +21,7 @@ pub struct PowerCut {
     )]
     #[schemars(length(min = 1, max = 324))]
     pub ups: String,
-    /// Time limit for the shutdown, such as 3m. The shutdown starts when the UPS runs on battery, and either reports a low battery or has less runtime left than this limit plus one minute.
+    /// Time limit for the shutdown, such as 3m. The shutdown starts when the UPS runs on battery, and either reports a low battery or has less runtime left than this limit plus one minute. Virtual machines add ten minutes to that, and Talos containers five.
     #[schemars(length(max = 32))]
     #[x_kube(validation = crate::rules::shutdown_time())]
     pub within: String,

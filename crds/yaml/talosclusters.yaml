@@ -169,9 +169,9 @@ spec:
                   rule: "!has(self.provider) || self.provider != 'cilium' || (has(self.cilium) && has(self.cilium.version))"
               contractPatches:
                 description: >-
-                  Number of TalosConfigPatches with spec.contract v1.14 to expect. Machines keep
-                  their older configuration format until that many exist, so that no machine gets
-                  only some of the rewritten patches. Set by ichor config migrate.
+                  Number of TalosConfigPatches whose spec.contract is the versionContract.
+                  Machines keep their older contract until that many exist, so that no machine gets only
+                  some of the rewritten patches. Set by ichor config migrate.
                 format: int32
                 minimum: 0.0
                 type: integer
@@ -469,7 +469,8 @@ spec:
                     description: >-
                       Time limit for the shutdown, such as 3m. The shutdown starts when the UPS runs
                       on battery, and either reports a low battery or has less runtime left than this
-                      limit plus one minute.
+                      limit plus one minute. Virtual machines add ten minutes to that, and Talos
+                      containers five.
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:

@@ -1051,6 +1051,33 @@ spec:
                     maxItems: 12
                     type: array
                 type: object
+              hosted:
+                description: >-
+                  Virtual machines and Talos containers that the machine runs outside of
+                  Kubernetes.
+                properties:
+                  containers:
+                    description: Names of the Talos containers.
+                    items:
+                      maxLength: 160
+                      type: string
+                    maxItems: 64
+                    type: array
+                  lostInWipe:
+                    description: Disks of virtual machines that a wipe of the machine destroys, as vm:NAME/DISK.
+                    items:
+                      maxLength: 160
+                      type: string
+                    maxItems: 64
+                    type: array
+                  virtualMachines:
+                    description: Names of the virtual machines.
+                    items:
+                      maxLength: 160
+                      type: string
+                    maxItems: 64
+                    type: array
+                type: object
               ignoresRoles:
                 description: >-
                   Whether the Talos API of the machine gives every role all permissions. Talos
@@ -1415,14 +1442,48 @@ spec:
                   Settings in the machine's configuration that Ichor does not know, or that an
                   older Talos would not support.
                 properties:
+                  contract:
+                    description: >-
+                      Contract with which Ichor has last rendered the configuration of the machine.
+                      While the cluster has a newer one, the machine waits for the patches in
+                      spec.contractPatches.
+                    maxLength: 16
+                    type: string
                   formerlyUnknown:
                     description: >-
-                      Settings on the machine that Ichor has only learned since it kept them. Ichor
-                      removes such a setting only if the TalosCluster's spec.accept allows it. The list
-                      is cleared when the machine runs its declared configuration.
+                      Settings that Ichor has only learned since it left them alone. They keep the
+                      value on the machine until a patch declares it, or the TalosCluster's spec.accept
+                      allows the change.
                     items:
                       maxLength: 256
                       type: string
+                    maxItems: 64
+                    type: array
+                  kept:
+                    description: >-
+                      The changes of those settings that would make the machine follow the objects.
+                      They hold back no other change.
+                    items:
+                      description: A change of a machine that requires an acceptance.
+                      properties:
+                        current:
+                          description: Current value of the setting on the machine, if it is set.
+                          maxLength: 512
+                          type: string
+                        setting:
+                          description: >-
+                            Kind of a risky change, such as "endpoint", to copy into an entry of the
+                            TalosCluster's spec.accept.
+                          maxLength: 512
+                          type: string
+                        value:
+                          description: New value of the setting.
+                          maxLength: 512
+                          type: string
+                      required:
+                      - setting
+                      - value
+                      type: object
                     maxItems: 64
                     type: array
                   minimumTalos:

@@ -1,9 +1,10 @@
 //! A machine configuration and its documents.
 
 use crate::parse::decode::{decode, short};
+use crate::parse::leaf::is_octal;
 use crate::parse::limits::MAX_NODES;
 use crate::parse::yaml::{self, Data, Node};
-use crate::talos::schema::{self, Kind, MAIN};
+use crate::talos::schema::{self, Kind, Leaf, MAIN, Type};
 use crate::{Allowed, Error};
 use serde_json::Value;
 use std::borrow::Cow;
@@ -142,7 +143,7 @@ impl Config {
             if !text.is_empty() {
                 text.push_str("---\n");
             }
-            yaml::write(&mut text, &document.written());
+            document.id.write(&mut text, &document.written());
         }
         text
     }
@@ -206,6 +207,22 @@ impl Document {
     }
 }
 
+/// Removes the quotes around octal numbers, which a [`Value`] has as texts. `margin` is the line end and the indentation before a key.
+fn unquote_octals(ty: &'static Type, value: &Value, margin: &str, written: &mut String) {
+    for (key, inner) in value.as_object().into_iter().flatten() {
+        let Some(ty) = ty.field(key) else { continue };
+        match inner.as_str() {
+            Some(number)
+                if *ty.without_pointer() == Type::Leaf(Leaf::Octal) && is_octal(number) =>
+            {
+                let quoted = format!("{margin}{key}: \"{number}\"");
+                *written = written.replace(&quoted, &format!("{margin}{key}: {number}"));
+            }
+            _ => unquote_octals(ty, inner, &format!("{margin}  "), written),
+        }
+    }
+}
+
 /// Whether the main document has this field; it has no kind to recognize it by.
 fn is_main(field: &str) -> bool {
     ["machine", "cluster", "debug", "persist"].contains(&field)
@@ -261,6 +278,19 @@ impl Id {
     pub fn kind_entry(&self) -> Option<&'static Kind> {
         let known = self.is_main() || self.version == "v1alpha1" && self.kind != MAIN;
         schema::kind(&self.kind).filter(|_| known)
+    }
+
+    /// Appends the fields of this document as YAML.
+    pub fn write(&self, text: &mut String, fields: &Value) {
+        let start = text.len();
+        yaml::write(text, fields);
+        if let Some(kind) = self.kind_entry()
+            && text[start..].contains("\"0o")
+        {
+            let mut written = text.split_off(start);
+            unquote_octals(&kind.ty, fields, "\n", &mut written);
+            text.push_str(&written);
+        }
     }
 
     /// The prefix for the paths of fields in this document.

@@ -224,7 +224,7 @@ fn every_contract_has_a_sample() {
     }
     for other in [
         "v1.8",
-        "v1.15",
+        "v1.16",
         "v2.9",
         "",
         "v1",

@@ -7,7 +7,7 @@
 
 use crate::common::{golden, oracle};
 use ichor_machineconfig::{
-    CONTRACTS, Config, Keys, Patch, Secrets, Setting, derive, diff, patch_text, sample,
+    CONTRACTS, Config, Keys, Merging, Patch, Secrets, Setting, derive, diff, patch_text, sample,
 };
 use proptest::prelude::*;
 use proptest::sample::{select, subsequence};
@@ -46,12 +46,12 @@ fn configuration() -> impl Strategy<Value = Config> {
     })
 }
 
-fn patched(config: Config, settings: &[Setting]) -> Config {
+fn patched(config: Config, settings: &[Setting], merging: Merging) -> Config {
     if settings.is_empty() {
         return config;
     }
     let text = patch_text(settings);
-    let result = Patch::parse(&text).and_then(|patch| patch.apply(&config));
+    let result = Patch::parse(&text).and_then(|patch| patch.apply_skipping(config, merging));
     result.map_err(|error| format!("{error}\n{text}")).unwrap()
 }
 
@@ -60,13 +60,14 @@ proptest! {
 
     /// The settings are spread over two patches, in any order.
     #[test]
-    fn a_configuration_plus_the_derived_patch_equals_the_original(base in configuration(), target in configuration(), bits: u64) {
-        let settings = derive(&base, &target).into_iter().enumerate();
+    fn a_configuration_plus_the_derived_patch_equals_the_original(base in configuration(), target in configuration(), bits: u64, contract in prop::sample::select(CONTRACTS)) {
+        let merging = Merging::of(contract);
+        let settings = derive(&base, &target, merging).into_iter().enumerate();
         let (first, second): (Vec<_>, Vec<_>) = settings.partition(|(at, _)| bits >> (at % 64) & 1 == 0);
         let parts = [first, second].map(|part| part.into_iter().map(|it| it.1).collect::<Vec<_>>());
-        let result = parts.iter().fold(base, |config, part| patched(config, part));
+        let result = parts.iter().fold(base, |config, part| patched(config, part, merging));
         prop_assert!(result.same_meaning(&target), "{:?}", diff(&result, &target));
-        prop_assert_eq!(derive(&result, &target), []);
+        prop_assert_eq!(derive(&result, &target, merging), []);
     }
 }
 
@@ -80,15 +81,20 @@ fn every_result_of_talos_is_derived_and_undone() {
     let cases = corpus.as_array().unwrap().iter().filter_map(|case| {
         let [base, result] = ["base", "result"].map(|it| Config::parse(case[it].as_str()?).ok());
         let has_main = |it: &Config| it.documents()[0].kind() == "v1alpha1";
-        let fits = |it: &Config| has_main(it) && !has_plugin_twice(it);
+        // Talos writes an enumeration without a value in a form that it cannot read.
+        let fits =
+            |it: &Config| has_main(it) && !it.to_yaml().contains("(0)") && !has_plugin_twice(it);
         base.filter(fits).zip(result.filter(fits))
     });
     let (mut count, mut wrong) = (0, Vec::new());
     for (base, result) in cases {
         count += 1;
         for (from, to) in [(&base, &result), (&result, &base)] {
-            let differences = diff(&patched(from.clone(), &derive(from, to)), to);
-            wrong.extend(differences.into_iter().map(|it| it.to_string()));
+            for merging in [Merging::of("v1.14"), Merging::TALOSCTL] {
+                let settings = derive(from, to, merging);
+                let differences = diff(&patched(from.clone(), &settings, merging), to);
+                wrong.extend(differences.into_iter().map(|it| it.to_string()));
+            }
         }
     }
     assert!(count > 1_000, "{count} cases");
@@ -107,7 +113,11 @@ fn has_plugin_twice(config: &Config) -> bool {
 
 fn settings(patch: &str) -> Vec<Setting> {
     let base = sample("v1.11", true).unwrap();
-    derive(&base, &Patch::parse(patch).unwrap().apply(&base).unwrap())
+    derive(
+        &base,
+        &Patch::parse(patch).unwrap().apply(&base).unwrap(),
+        Merging::of("v1.11"),
+    )
 }
 
 #[test]

@@ -7,7 +7,7 @@
 
 use crate::common::{MAC, Objects, oracle};
 use ichor_machineconfig::{
-    CONTRACTS, Config, Patch, Weight, derive, findings, network, patch_text, sample,
+    CONTRACTS, Config, Merging, Patch, Weight, derive, findings, network, patch_text, sample,
 };
 use serde_json::json;
 
@@ -81,7 +81,7 @@ const VALIDATED: &[(&str, &str)] = &[
     ("UserVolumeConfig name: db, volumeType: directory", ""),
     ("UserVolumeConfig name: db, volumeType: directory, provisioning: {maxSize: 1GB}", "is not allowed for a directory"),
     ("UserVolumeConfig name: db, volumeType: disk, provisioning: {diskSelector: {match: disk.rotational}}", ""),
-    ("UserVolumeConfig name: db, volumeType: disk, provisioning: {diskSelector: {match: disk.rotational}, grow: false}", "is not allowed for a whole disk"),
+    ("UserVolumeConfig name: db, volumeType: disk, provisioning: {diskSelector: {match: disk.rotational}, maxSize: 1GiB}", "is not allowed for a whole disk"),
     ("VolumeConfig name: DATA, provisioning: {maxSize: 1GB}", "use a UserVolumeConfig"),
     ("VolumeConfig name: STATE, provisioning: {maxSize: 1GB}", "is not allowed for STATE"),
     ("VolumeConfig name: STATE, encryption: {provider: luks2, keys: [{tpm: {}}, {slot: 3, nodeID: {}}]}", ""),
@@ -281,7 +281,7 @@ fn an_exemption_of_pod_security_must_not_be_repeated() {
             }
             // The patch that adoption derives adds no repetition.
             let base = sample(contract, true).unwrap();
-            let derived = patch_text(&derive(&base, &config));
+            let derived = patch_text(&derive(&base, &config, Merging::of(contract)));
             let adopted = Patch::parse(&derived).unwrap().apply(&base).unwrap();
             check(&adopted, want, &derived);
         }

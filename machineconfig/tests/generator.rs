@@ -1,12 +1,13 @@
 //! Compares rendered configurations with those of Talos's own generator for many options, and lets Talos validate them
-//! [let-talos-judge]. The types of `tests/go/oracle` end at contract v1.13.
+//! [let-talos-judge].
 
 #![allow(
     clippy::unwrap_used,
     reason = "lints treat test helpers as product code"
 )]
 
-use crate::common::{MAC, Objects, ROLES, document, oracle, validate};
+use crate::common::{MAC, Objects, ROLES, oracle, validate};
+use ichor_machineconfig::talos::features::Feature;
 use ichor_machineconfig::{CONTRACTS, Config, Running, diff};
 use proptest::prelude::*;
 use proptest::sample::{select, subsequence};
@@ -14,13 +15,14 @@ use proptest::strategy::ValueTree;
 use proptest::test_runner::{RngAlgorithm, TestRng, TestRunner};
 use serde_json::{Value, json};
 
+const PODS: [&str; 2] = ["10.1.0.0/16", "fd00:1::/64"];
+const SERVICES: [&str; 2] = ["10.2.0.0/16", "fd00:2::/112"];
+
 /// Options for both generators, by the names of the oracle.
 fn options() -> impl Strategy<Value = Value> {
     let names = vec!["api.example.com", "*.example.com", "10.5.0.9", "fd00::9"];
-    let pods = vec!["10.1.0.0/16", "fd00:1::/64"];
-    let services = vec!["10.2.0.0/16", "fd00:2::/112"];
     (
-        select(&CONTRACTS[..5]),
+        select(CONTRACTS),
         select(&ROLES),
         "[a-z][a-z0-9-]{0,8}",
         select(vec![
@@ -34,16 +36,23 @@ fn options() -> impl Strategy<Value = Value> {
         select(vec!["", "ghcr.io/siderolabs/installer:v1.9.0"]),
         subsequence(names, 0..=4),
         select(vec!["", "demo.local"]),
-        (subsequence(pods, 0..=2), subsequence(services, 0..=2)),
+        (subsequence(PODS.to_vec(), 0..=2), subsequence(SERVICES.to_vec(), 0..=2)),
         any::<bool>(),
         select(vec!["", "none"]),
     )
         .prop_map(
             |(contract, role, cluster, endpoint, kubernetes, disk, image, sans, domain, subnets, scheduling, cni)| {
+                let (mut pods, mut services) = subnets;
+                let mut disk = disk;
+                if Feature::KubernetesDocuments.is_in_contract(contract) {
+                    // Talos requires the same families of addresses, and its generator does not find a disk by a link.
+                    (pods, services) = [(vec![], vec![]), (vec!["10.1.0.0/16"], vec![]), (PODS.to_vec(), SERVICES.to_vec())][pods.len()].clone();
+                    disk = "/dev/sda";
+                }
                 json!({
                     "contract": contract, "role": role, "cluster": cluster, "endpoint": endpoint, "kubernetes": kubernetes,
-                    "disk": disk, "image": image, "sans": sans, "dnsDomain": domain, "podSubnets": subnets.0,
-                    "serviceSubnets": subnets.1, "scheduling": scheduling, "cni": cni,
+                    "disk": disk, "image": image, "sans": sans, "dnsDomain": domain, "podSubnets": pods,
+                    "serviceSubnets": services, "scheduling": scheduling, "cni": cni,
                 })
             },
         )
@@ -163,7 +172,7 @@ fn talos_accepts_every_rendered_configuration() {
     for (options, machine, volume) in generated(500, &settings()) {
         let mut objects = objects(&options).machine(machine);
         // Older contracts do not support all of these volumes.
-        if ["v1.12", "v1.13"].contains(&text(&options, "contract")) {
+        if Feature::RelativeVolumeSizes.is_in_contract(text(&options, "contract")) {
             objects
                 .volumes
                 .extend(volume.map(|it| serde_json::from_value(it).unwrap()));
@@ -172,29 +181,4 @@ fn talos_accepts_every_rendered_configuration() {
         texts.push(config.to_yaml());
     }
     validate(&texts);
-}
-
-/// The disk selectors of contract v1.14, whose documents the oracle does not know.
-#[test]
-fn talos_accepts_the_disk_selector_of_every_installation() {
-    let objects = generated(50, &settings())
-        .into_iter()
-        .map(|(options, machine, _)| {
-            let disk = json!({"install": {"disk": options["disk"]}});
-            [machine, disk].map(|machine| Objects::new("v1.14", "worker").machine(machine))
-        });
-    let expressions: Vec<_> = objects
-        .flatten()
-        .map(|objects| {
-            let install = document(&objects.render().unwrap(), "UnattendedInstallConfig").unwrap();
-            install["provisioning"]["diskSelector"]["match"].clone()
-        })
-        .collect();
-    let input = serde_json::to_vec(&expressions).unwrap();
-    let errors = oracle(&["check-selectors", "--file", "-"], &input);
-    let errors = errors.as_array().unwrap();
-    assert_eq!(errors.len(), 100);
-    for (expression, error) in expressions.iter().zip(errors) {
-        assert_eq!(error, "", "{expression}");
-    }
 }

@@ -6,7 +6,9 @@
     reason = "lints treat test helpers as product code"
 )]
 
-use ichor_machineconfig::{Config, Error, Patch};
+use ichor_machineconfig::{
+    Config, Error, MergeConflict, Merging, Patch, RankedPatch, diff, merge_conflicts,
+};
 use std::path::{Path, PathBuf};
 
 fn golden() -> PathBuf {
@@ -43,6 +45,39 @@ fn patches_give_what_talos_gives() {
         cases += 1;
     }
     assert_eq!(cases, 33);
+}
+
+/// Under contract v1.15, two patches give Talos's result. Under v1.14, each case is a conflict.
+#[test]
+fn pairs_of_patches_merge_as_in_talos_1_15() {
+    let mut cases = 0;
+    for entry in std::fs::read_dir(golden().join("patches-v1.15")).unwrap() {
+        let folder = entry.unwrap().path();
+        let name = folder.display();
+        let base = read(&golden().join(read(&folder.join("base")).trim()));
+        let base = Config::parse(&base).unwrap();
+        let patches = ["patch-1.yaml", "patch-2.yaml"]
+            .map(|file| (file, Patch::parse(&read(&folder.join(file))).unwrap()));
+        let got = patches.iter().fold(base.clone(), |config, (_, patch)| {
+            patch.apply_skipping(config, Merging::of("v1.15")).unwrap()
+        });
+        let want = Config::parse(&read(&folder.join("want.yaml"))).unwrap();
+        assert_eq!(diff(&want, &got), [], "{name}");
+
+        let ranked = patches.each_ref().map(|(name, patch)| RankedPatch {
+            priority: 0,
+            name,
+            patch,
+        });
+        let conflicts = |contract| merge_conflicts(contract, || Some(base.clone()), &ranked);
+        assert_eq!(conflicts("v1.15"), [], "{name}");
+        assert!(
+            conflicts("v1.14").iter().any(MergeConflict::is_refused),
+            "{name}"
+        );
+        cases += 1;
+    }
+    assert_eq!(cases, 5);
 }
 
 /// The expected errors.

@@ -7,13 +7,12 @@
 )]
 
 use crate::common::oracle;
-use ichor_machineconfig::{Config, Error, Patch, diff};
+use ichor_machineconfig::{Config, Error, Patch, diff, findings};
 use serde_json::Value;
 use std::collections::BTreeMap;
 
 /// Intended differences.
 fn reason(case: &Value, ours: &Result<Config, Error>) -> Option<&'static str> {
-    let error = text(case, "error");
     match ours {
         // Talos accepts an empty JSON patch.
         Err(Error::EmptyPatch) => Some("an empty patch is rejected"),
@@ -25,32 +24,25 @@ fn reason(case: &Value, ours: &Result<Config, Error>) -> Option<&'static str> {
         Err(Error::Operation { .. }) if text(case, "patch").contains("test") => {
             Some("the value that a JSON patch tests must exist")
         }
-        // The types of 1.13 and the schema of 1.14 contain them, but another check in 1.13 rejects them.
-        Ok(_) if error.contains("unexpected type for yaml sequence: v1alpha1.ArgValue") => {
-            Some("an argument can be a list")
-        }
         // Talos treats it as an unknown interface, file or rule, and may crash.
         Err(Error::WrongType { .. }) if text(case, "result").contains("- null") => {
             Some("null is not a list item")
         }
-        // golden/patches/two-base-docs and duplicate-named-docs: Talos 1.14 applies both in order.
-        Ok(_) if error.contains("load: duplicate document") => {
-            Some("a patch may have the same document twice")
-        }
-        // golden/patches/delete-document-absent: Talos 1.14 returns the base; 1.13 crashes when it writes the result.
-        Ok(_) if error.contains("cannot return value obtained from unexported field") => {
-            Some("deleting a missing named document is allowed")
-        }
-        // Talos 1.14 can merge a subnet (`types/meta/network.go`); 1.13 fails on any second patch.
-        Ok(_) if error.contains("RoutingRuleConfigV1Alpha1.RuleSrc: merge field") => {
-            Some("a routing rule can be patched")
-        }
+        Ok(_) if text(case, "patch").contains("<<:") => Some("a merge key of YAML is accepted"),
         _ => None,
     }
 }
 
 fn text<'a>(case: &'a Value, field: &str) -> &'a str {
     case[field].as_str().unwrap_or_default()
+}
+
+/// Whether a document of the patch has a value that Talos cannot read.
+fn has_type_finding(case: &Value) -> bool {
+    let found = Config::parse(text(case, "patch")).map_or_default(|patch| findings(&patch));
+    let is_about_type = |text: &str| text.contains(" must be ") || text.contains("is not a field");
+    text(case, "error").starts_with("load:")
+        && found.iter().any(|finding| is_about_type(&finding.text))
 }
 
 fn ours(case: &Value) -> Result<Config, Error> {
@@ -65,7 +57,8 @@ fn patches_do_what_talos_does() {
         "v1.9/worker",
         "v1.11/controlplane",
         "v1.13/controlplane",
-        "v1.13/worker",
+        "v1.14/worker",
+        "v1.15/controlplane",
     ];
     let bases = bases
         .map(|it| format!("{golden}/{it}-default.yaml"))
@@ -90,9 +83,10 @@ fn patches_do_what_talos_does() {
             Err(fault) => format!("rejected: {fault}"),
         };
         let agreed = match (ours, case["result"].as_str()) {
-            // Talos 1.13 writes a deletion without a matching document as a separate document.
-            (Ok(_), Some(want)) => result == want.replace("---\n{}\n", ""),
+            (Ok(_), Some(want)) => result == want,
             (Err(_), None) => true,
+            // Ichor reads some fields loosely, and reports a value of a wrong type as a finding.
+            (Ok(_), None) => has_type_finding(case),
             _ => false,
         };
         match reason(case, ours) {

@@ -6,10 +6,10 @@
     reason = "lints treat test helpers as product code"
 )]
 
-use ichor_machineconfig::{CONTRACTS, Config, Patch, protected_changes, sample};
+use ichor_machineconfig::{CONTRACTS, Config, Merging, Patch, protected_changes, sample};
 
 fn changed(base: &Config, patch: &str) -> Vec<String> {
-    let changes = Patch::parse(patch).and_then(|it| it.try_on(base));
+    let changes = Patch::parse(patch).and_then(|it| it.try_on(base, Merging::TALOSCTL));
     let trial = changes.unwrap_or_else(|fault| panic!("{patch}: {fault}"));
     trial.protected.iter().map(ToString::to_string).collect()
 }
@@ -22,7 +22,10 @@ fn each_contract_and_role_has_its_own_prepared_sample() {
     for contract in CONTRACTS {
         for control_plane in [true, false] {
             let base = sample(contract, control_plane).unwrap();
-            let want = patch.try_on(&base).unwrap().protected;
+            let want = patch
+                .try_on(&base, Merging::of(contract))
+                .unwrap()
+                .protected;
             let trial = patch.try_on_sample(contract, control_plane).unwrap();
             assert_eq!(trial.unwrap().protected, want, "{contract}");
         }
@@ -175,7 +178,8 @@ fn fields_of_the_specs_are_set_there() {
             ROLE,
         ),
     ] {
-        let trial = Patch::parse(&patch).and_then(|it| it.try_on(&sample(contract, true).unwrap()));
+        let trial = Patch::parse(&patch)
+            .and_then(|it| it.try_on(&sample(contract, true).unwrap(), Merging::of(contract)));
         let found = trial.unwrap().protected;
         let found = found.iter().find(|it| it.to_string() == want);
         assert_eq!(found.and_then(|it| it.spec), Some(spec), "{patch}");

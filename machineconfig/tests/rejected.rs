@@ -6,11 +6,11 @@
     reason = "lints treat test helpers as product code"
 )]
 
-use ichor_machineconfig::{Patch, Rejection, sample};
+use ichor_machineconfig::{Merging, Patch, Rejection, sample};
 
 fn rejected(contract: &str, control_plane: bool, patch: &str) -> Vec<Rejection> {
     let base = sample(contract, control_plane).unwrap();
-    let trial = Patch::parse(patch).and_then(|it| it.try_on(&base));
+    let trial = Patch::parse(patch).and_then(|it| it.try_on(&base, Merging::of(contract)));
     trial
         .unwrap_or_else(|fault| panic!("{patch}: {fault}"))
         .rejections

@@ -19,7 +19,7 @@ fn full(contract: &str, role: &str) -> Objects {
         "network": {"dnsDomain": "demo.local"},
         "allowSchedulingOnControlPlanes": true,
     }));
-    let patch = if contract == "v1.14" {
+    let patch = if ["v1.14", "v1.15"].contains(&contract) {
         "{apiVersion: v1alpha1, kind: SysctlConfig, params: {vm.max_map_count: 262144}}"
     } else {
         "machine: {install: {extraKernelArgs: [console=ttyS0]}, sysctls: {vm.max_map_count: 262144}}"
@@ -120,6 +120,8 @@ fn the_same_objects_give_the_same_bytes_in_every_release() {
         ("v1.13", "worker", "794df5ab738247e4"),
         ("v1.14", "controlplane", "5efcca9ccc8e199a"),
         ("v1.14", "worker", "75cf428560c7c7bf"),
+        ("v1.15", "controlplane", "f5d4ed9721d2f3bf"),
+        ("v1.15", "worker", "7cd14b4c0452b2a1"),
     ];
     let hash = |contract, role| {
         let text = complete(contract, role).render().unwrap().to_yaml();
@@ -634,8 +636,8 @@ fn errors_name_the_field_and_the_remedy() {
     let taints = json!([{"key": "a", "effect": "NoSchedule"}, {"key": "a", "effect": "NoExecute"}]);
     for (objects, want) in vec![
         (
-            worker("v1.14").cluster(json!({"versionContract": "v1.15"})),
-            "contract v1.15 of the TalosCluster is not supported",
+            worker("v1.14").cluster(json!({"versionContract": "v1.16"})),
+            "contract v1.16 of the TalosCluster is not supported",
         ),
         (
             worker("v1.14").machine(json!({"role": null})),

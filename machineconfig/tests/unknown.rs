@@ -1,7 +1,9 @@
 //! Tests settings that Ichor does not know [keep-unknown-documents] [name-unknown-settings].
 
+use ichor_machineconfig::talos::releases::version::Minor;
 use ichor_machineconfig::{
-    Allowed, CONTRACTS, Concealed, Config, Error, Patch, derive, diff, hidden_texts, sample,
+    Allowed, CONTRACTS, Concealed, Config, Error, Inventory, Merging, Patch, derive, diff,
+    hidden_texts, sample,
 };
 
 /// Documents are separated by `|`, and `KIND` stands for `apiVersion` and `kind`.
@@ -85,7 +87,8 @@ fn no_value_of_an_unknown_setting_is_shown() {
     assert!(
         derive(
             &config("machine: {kubelet: {}}|{KIND LinkConfig, name: a}"),
-            &with
+            &with,
+            Merging::TALOSCTL
         )
         .is_empty()
     );
@@ -135,7 +138,9 @@ fn a_default_configuration_has_nothing_newer_than_its_contract() {
             assert_eq!(config.unknown_settings(), []);
             let newest = config.newer_settings().into_iter().max();
             assert!(
-                newest.as_ref().is_none_or(|it| it.0 <= minor),
+                newest
+                    .as_ref()
+                    .is_none_or(|it| it.0.minor <= Minor::new(1, minor)),
                 "{contract}: {newest:?}"
             );
             assert!(minor < 12 || newest.is_some());
@@ -143,11 +148,109 @@ fn a_default_configuration_has_nothing_newer_than_its_contract() {
     }
     let prism = config("{KIND KubePrismConfig, port: 1, readinessCheck: true}");
     let want = [
-        (14, "document KubePrismConfig"),
-        (15, "KubePrismConfig: readinessCheck"),
+        ("v1.14", "document KubePrismConfig"),
+        ("v1.15", "KubePrismConfig: readinessCheck"),
     ];
     assert_eq!(
-        prism.newer_settings(),
-        want.map(|(minor, path)| (minor, path.to_owned()))
+        newer(&prism),
+        want.map(|(release, path)| format!("{path} {release}"))
     );
+}
+
+fn newer(config: &Config) -> Vec<String> {
+    let settings = config.newer_settings().into_iter();
+    settings
+        .map(|(since, path)| format!("{path} {since}"))
+        .collect()
+}
+
+#[test]
+fn a_setting_has_the_release_of_its_field_or_of_its_value() {
+    for (text, want) in [
+        ("BondConfig, name: a, primary: eth0", "v1.15"),
+        (
+            "ContainerConfig, name: a, security: {machinedAccess: true}",
+            "v1.14",
+        ),
+        ("UserVolumeConfig, name: a, volumeType: tmpfs", "v1.15"),
+        (
+            "UserVolumeConfig, name: a, volumeType: disk, provisioning: {grow: true}",
+            "v1.15",
+        ),
+        ("UserVolumeConfig, name: a, volumeType: disk", "v1.12"),
+        (
+            "EtcFileConfig, name: iscsi/iscsid.conf, contents: x",
+            "v1.14.8",
+        ),
+    ] {
+        let newest = config(&format!("{{KIND {text}}}"))
+            .newer_settings()
+            .into_iter()
+            .max();
+        assert_eq!(newest.unwrap().0.to_string(), want, "{text}");
+    }
+}
+
+/// [corrections-wait]
+#[test]
+fn a_learned_setting_keeps_the_value_of_the_machine() {
+    const DOMAINS: &str = "ResolverConfig: searchDomains.domains";
+    const SCOPE: &str = "LinkConfig a: addresses.scope";
+    let empty = "ResolverConfig, searchDomains: {domains: []}";
+    let one = "ResolverConfig, searchDomains: {domains: [a]}";
+    let scoped = "LinkConfig, name: a, addresses: [{address: 10.0.0.2/24, scope: link}]";
+    let plain = "LinkConfig, name: a, addresses: [{address: 10.0.0.2/24}]";
+    for (runs, declared, path, want) in [
+        (empty, "ResolverConfig", DOMAINS, empty),
+        ("ResolverConfig", empty, DOMAINS, "ResolverConfig"),
+        (empty, one, DOMAINS, one),
+        ("ResolverConfig", one, DOMAINS, one),
+        (empty, "ResolverConfig", SCOPE, "ResolverConfig"),
+        (scoped, plain, SCOPE, scoped),
+        (plain, scoped, SCOPE, scoped),
+        (
+            "DiskSMARTConfig",
+            "ResolverConfig",
+            "document DiskSMARTConfig",
+            "ResolverConfig}\n---\n{KIND DiskSMARTConfig",
+        ),
+    ] {
+        let [runs, declared, want] =
+            [runs, declared, want].map(|text| config(&format!("{{KIND {text}}}")));
+        let kept = declared.keep_settings(&runs, &[path.to_owned()]);
+        assert_eq!(kept.to_yaml(), want.to_yaml());
+    }
+}
+
+#[test]
+fn an_empty_setting_differs_from_a_missing_one() {
+    for (without, field, path) in [
+        (
+            "ResolverConfig",
+            "searchDomains: {domains: []}",
+            "ResolverConfig: searchDomains.domains",
+        ),
+        (
+            "NetworkLinkIngressConfig, name: a",
+            "destinationAddresses: []",
+            "NetworkLinkIngressConfig a: destinationAddresses",
+        ),
+        (
+            "ContainerConfig, name: a, image: b",
+            "runAs: {uid: 0}",
+            "ContainerConfig a: runAs.uid",
+        ),
+    ] {
+        let with = config(&format!("{{KIND {without}, {field}}}"));
+        let without = config(&format!("{{KIND {without}}}"));
+        assert_eq!(with.empty_settings(), [path]);
+        for (old, new) in [(&with, &without), (&without, &with)] {
+            let paths: Vec<_> = diff(old, new).into_iter().map(|it| it.path).collect();
+            assert_eq!(paths, [path]);
+            assert!(
+                !Inventory::of(new).since(&Inventory::of(old)).is_empty(),
+                "{path}"
+            );
+        }
+    }
 }

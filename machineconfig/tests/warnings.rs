@@ -7,9 +7,9 @@
 
 use crate::common::oracle;
 use crate::findings::{check, patched};
-use ichor_machineconfig::{Allowed, Config, Weight, findings, findings_allowing};
+use ichor_machineconfig::{Allowed, Config, Weight, breaking, findings, findings_allowing};
 
-/// Patches for a control plane of contract v1.14, with their finding. The oracle lacks these types.
+/// Patches for a control plane of contract v1.14, with their finding.
 #[rustfmt::skip]
 const NEWEST: &[(&str, &str)] = &[
     ("KubeAPIServerConfig extraArgs: {audit-log-maxage: '7'}", ""),
@@ -17,12 +17,12 @@ const NEWEST: &[(&str, &str)] = &[
     ("KubeAPIServerConfig extraArgs: {anonymous-auth: 'false'}", "may not have anonymous-auth"),
     ("KubeAPIServerConfig extraArgs: {authorization-mode: RBAC}", "may not have authorization-mode"),
     ("KubeAPIServerConfig resources: {requests: {cpu: 1}, limits: {memory: 2Gi}}", ""),
-    ("KubeAPIServerConfig resources: {request: {cpu: 1}}", "resources may have only requests and limits"),
+    ("KubeAPIServerConfig resources: {request: {cpu: 1}}", "resources.request is not a field of Talos"),
     ("KubeSchedulerConfig resources: {limits: {ephemeral-storage: 1Gi}}", "resources.limits may have only cpu and memory"),
     ("KubeProxyConfig mode: ipvs", ""),
     ("KubeProxyConfig mode: none", "mode must be nftables or iptables or ipvs"),
     ("KubeProxyConfig mode: none, enabled: false", ""),
-    ("KubeProxyConfig resources: {limit: {cpu: 1}}, enabled: false", "may have only requests and limits"),
+    ("KubeProxyConfig resources: {limit: {cpu: 1}}, enabled: false", "resources.limit is not a field"),
     ("KubeAuthorizerConfig name: more, type: rbac", "type must be Node or RBAC or Webhook"),
     ("KubeAuthorizerConfig name: more, type: Webhook", "type: Webhook requires webhook"),
     ("KubeAuthorizerConfig name: more, type: Webhook, webhook: {timeout: 3s}", ""),
@@ -30,7 +30,7 @@ const NEWEST: &[(&str, &str)] = &[
     ("KubeExternalManifestConfig name: app, url: 'https://example.com/a.yaml'", ""),
     ("KubeExternalManifestConfig name: app, url: example.com/a.yaml", "url must start with https:// or http://"),
     ("KubeStaticPodConfig name: web", "pod is required"),
-    ("KubeFlannelCNIConfig backendPort: 70000", "backendPort must be from 0 to 65535"),
+    ("KubeFlannelCNIConfig backendPort: 70000", "backendPort must be a whole number from 0 to 65535"),
     ("KubePrismConfig port: 70000", "port must be from 0 to 65535"),
     ("KubeNodeConfig nodeIP: {validSubnets: [10.5.0.0/24, '!10.5.0.9']}", ""),
     ("KubeNodeConfig nodeIP: {validSubnets: [10.5.0.0/24, eth0]}", "validSubnets[1] must be a subnet"),
@@ -41,7 +41,7 @@ const NEWEST: &[(&str, &str)] = &[
     ("ResolverConfig hostDNS: {enabled: false, forwardKubeDNSToHost: false}", ""),
     ("ResolverConfig hostDNS: {enabled: false, forwardKubeDNSToHost: false, resolveMemberNames: true}", "requires hostDNS.enabled"),
     ("ResolverConfig nameservers: [{address: 10.5.0.1}, {address: 10.5.0.3, protocol: dot, tlsServerName: a.example}]", ""),
-    ("ResolverConfig nameservers: [{address: 10.5.0.1, protocol: tls, tlsServerName: a.example}]", "nameservers[0].protocol must be Do53 or DoT or DoH"),
+    ("ResolverConfig nameservers: [{address: 10.5.0.1, protocol: tls, tlsServerName: a.example}]", "nameservers[0].protocol must be one of Do53, DoT, DoH"),
     ("ResolverConfig nameservers: [{address: 10.5.0.1, protocol: DoH}]", "require tlsServerName"),
     ("ResolverConfig nameservers: [{address: 10.5.0.1, tlsServerName: a.example}]", "requires the protocol DoT or DoH"),
     ("ResolverConfig hostDNS: {enabled: false, forwardKubeDNSToHost: false}, nameservers: [{address: 10.5.0.1, protocol: DoT, tlsServerName: a.example}]", "require hostDNS.enabled"),
@@ -52,21 +52,21 @@ const NEWEST: &[(&str, &str)] = &[
     ("EtcFileConfig name: nfsmount.conf, contents: a, mode: 0o644", ""),
     ("EtcFileConfig name: /etc/nfsmount.conf, contents: a", "name must be relative to /etc"),
     ("EtcFileConfig name: hosts, contents: a", "a file that Talos does not manage"),
-    ("EtcFileConfig name: iscsi/iscsid.conf, contents: a", "a file that Talos does not manage"),
+    ("EtcFileConfig name: iscsi/initiatorname.iscsi, contents: a", "a file that Talos does not manage"),
     ("EtcFileConfig name: hosts.allow, contents: a", ""),
     ("CRICustomizationConfig name: customization, content: 'a = 1'", "this name is reserved"),
     ("FilesystemTrimConfig interval: 24h", ""),
     ("FilesystemTrimConfig interval: 0s", ""),
-    ("FilesystemTrimConfig interval: 7d", "FilesystemTrimConfig: interval must be a duration with the units h, m or s"),
+    ("FilesystemTrimConfig interval: 7d", "FilesystemTrimConfig: interval must be a duration such as 1h30m"),
     ("FilesystemScrubConfig interval: 5s", "interval must be at least 10s"),
     ("VolumeConfig name: EPHEMERAL, trim: {interval: 1w}", "trim.interval must be a duration"),
     ("VolumeConfig name: EPHEMERAL, filesystem: {xfs: {minAllocationGroupSize: large}}", "must be a size"),
     ("RAIDArrayConfig name: md, level: RAID1, metadata: 1.0, provisioning: {volumeSelector: {match: disk.rotational}}", ""),
-    ("RAIDArrayConfig name: md, level: raid5, provisioning: {volumeSelector: {match: disk.rotational}}", "RAIDArrayConfig md: level must be raid1"),
+    ("RAIDArrayConfig name: md, level: raid5, provisioning: {volumeSelector: {match: disk.rotational}}", "RAIDArrayConfig md: level must be one of raid1"),
     ("LVMVolumeGroupConfig name: vg", "provisioning.volumeSelector.match is required"),
     ("LVMVolumeGroupConfig name: v.g, provisioning: {volumeSelector: {match: disk.rotational}}", "name must be made of letters"),
     ("LVMLogicalVolumeConfig name: lv, type: linear, provisioning: {volumeGroup: vg, maxSize: 80%}", ""),
-    ("LVMLogicalVolumeConfig name: lv, type: thin, provisioning: {volumeGroup: vg, maxSize: 80%}", "type must be linear or"),
+    ("LVMLogicalVolumeConfig name: lv, type: thin, provisioning: {volumeGroup: vg, maxSize: 80%}", "type must be one of linear"),
     ("LVMLogicalVolumeConfig name: lv, provisioning: {volumeGroup: vg, maxSize: 100%FREE}", "maxSize must be a size"),
     ("BGPInstanceConfig name: a, localASN: 4200000000, neighbors: [{address: 10.5.0.1, peerASN: 65000, holdTime: 90s}]", ""),
     ("BGPInstanceConfig name: a, localASN: 65001, neighbors: [{address: 10.5.0.1, peerASN: 65000, holdTime: 90}]", "neighbors[0].holdTime must be a duration"),
@@ -151,9 +151,12 @@ fn check_warning(config: &Config, want: &str, patch: &str) {
 
 #[test]
 fn what_talos_1_14_rejects_causes_a_warning() {
-    for (patch, want) in NEWEST {
-        check_warning(&patched("v1.14", true, patch), want, patch);
-    }
+    // Each wrong row prints its findings.
+    let is_wrong = |(patch, want): &(&str, &str)| {
+        std::panic::catch_unwind(|| check_warning(&patched("v1.14", true, patch), want, patch))
+            .is_err()
+    };
+    assert_eq!(NEWEST.iter().filter(|row| is_wrong(row)).count(), 0);
 }
 
 /// [let-talos-judge]
@@ -170,6 +173,67 @@ fn what_earlier_releases_reject_causes_a_warning() {
         let result = &results[at];
         assert_eq!(result["valid"], want.is_empty(), "{patch}: {result}");
     }
+}
+
+/// Patches that Talos 1.14.0 accepts, with the reason why 1.15 does not.
+#[rustfmt::skip]
+const INVALID_AFTER_UPGRADE: &[(&str, &str)] = &[
+    ("ExtensionServiceConfig name: nut_2, configFiles: [{content: a, mountPath: /etc/a}, {content: a, mountPath: /etc/ab}]", ""),
+    ("ExtensionServiceConfig name: nut, configFiles: [{content: a, mountPath: etc/a}]", "absolute path"),
+    ("ExtensionServiceConfig name: nut, configFiles: [{content: a, mountPath: /etc/a/}]", "absolute path"),
+    ("ExtensionServiceConfig name: nut, configFiles: [{content: a, mountPath: /etc/a}, {content: b, mountPath: /etc/a}]", "twice"),
+    ("ExtensionServiceConfig name: nut, configFiles: [{content: a, mountPath: /etc/a}, {content: b, mountPath: /etc/a/b}]", "below another"),
+    ("ExtensionServiceConfig name: Nut, environment: [A=b]", "a-z"),
+    ("KubeAPIServerConfig extraArgs: {authentication-token-webhook-version: v1}", "authentication-token-webhook"),
+    ("KubeAuthorizerConfig name: more, type: Webhook, webhook: {connectionInfo: {type: InClusterConfig}}", ""),
+    ("KubeAuthorizerConfig name: more, type: Webhook, webhook: {connectionInfo: {type: KubeConfigFile}}", "KubeConfigFile"),
+    ("KubeAuthorizerConfig name: more, type: Webhook, webhook: {timeout: 3s}", "neither connectionInfo"),
+    ("KubeAuthorizerConfig name: More, type: Webhook, webhook: {connectionInfo: {type: InClusterConfig}}", "DNS name"),
+    ("BGPInstanceConfig name: a, localASN: 65001, neighbors: [{address: 10.5.0.1, peerASN: 65000, holdTime: 1m30s}]", ""),
+    ("BGPInstanceConfig name: a, localASN: 65001, neighbors: [{address: 10.5.0.1, peerASN: 65000, holdTime: 3500ms}]", "holdTime"),
+    ("BGPInstanceConfig name: a, localASN: 65001, neighbors: [{address: 10.5.0.1, peerASN: 65000, holdTime: 2s}]", "holdTime"),
+    ("BGPInstanceConfig name: a, localASN: 65001, neighbors: [{address: 10.5.0.1, peerASN: 65000, holdTime: 19h}]", "holdTime"),
+    ("ContainerConfig name: a, image: a.example/a, mounts: [{userVolume: {name: v, destination: /v}}] --- UserVolumeConfig name: v, volumeType: directory", ""),
+    ("ContainerConfig name: a, image: a.example/a, mounts: [{userVolume: {name: v, destination: /v}}]", "undeclared volume"),
+    ("ContainerConfig name: a, image: a.example/a --- ContainerConfig name: b, image: a.example/a, dependsOn: {containers: [a, a]}", "dependency twice"),
+    ("UserVolumeConfig name: v, volumeType: directory --- ExternalVolumeConfig name: v, filesystemType: virtiofs, mount: {virtiofs: {tag: v}}", "Rename one"),
+    ("KubeletConfig config: {enforceNodeAllocatable: [pods, system-reserved], systemReserved: {memory: 1Gi}, systemReservedCgroup: /taloscontainers}", "/taloscontainers"),
+    ("KubeletConfig config: {enforceNodeAllocatable: [pods], systemReserved: {memory: 1Gi}, systemReservedCgroup: /taloscontainers}", ""),
+    ("TimeSyncConfig ptp: {devices: [/dev/ptp_kvm]}", ""),
+    ("TimeSyncConfig ptp: {devices: [/dev/rtc0]}", "time device"),
+    ("TimeSyncConfig ntp: {servers: [/dev/ptp0]}", "time device"),
+    ("machine: {time: {servers: [/dev/ptp0]}}", ""),
+    ("machine: {time: {servers: [/dev/rtc0]}}", "time device"),
+    ("EtcFileConfig name: foo//bar.conf, contents: a", "EtcFileConfig"),
+    ("ResolverConfig searchDomains: {domains: ['a.example b.example']}", ""),
+];
+
+/// [let-talos-judge]
+#[test]
+fn what_an_upgrade_makes_invalid_is_what_the_new_talos_rejects() {
+    let configs: Vec<Config> = INVALID_AFTER_UPGRADE
+        .iter()
+        .map(|(patch, _)| patched("v1.14", true, patch))
+        .collect();
+    // The keys of the sample are made up, so Talos has errors even without a patch.
+    let plain = patched("v1.14", true, "DiskSMARTConfig interval: 1h");
+    let texts: Vec<String> = configs
+        .iter()
+        .chain([&plain])
+        .map(Config::to_yaml)
+        .collect();
+    let results = oracle(&["validate-all"], &serde_json::to_vec(&texts).unwrap());
+    let is_valid = |at: usize| results[at]["error"] == results[configs.len()]["error"];
+    let mut wrong = Vec::new();
+    for (at, (patch, want)) in INVALID_AFTER_UPGRADE.iter().enumerate() {
+        let rejections = |version: &str| breaking::rejections(&[version.to_owned()], &configs[at]);
+        let found = rejections("v1.15.0").concat();
+        let agrees = is_valid(at) == want.is_empty() && found.is_empty() == want.is_empty();
+        if !agrees || !found.contains(want) || !rejections("v1.14.0").is_empty() {
+            wrong.push(format!("{patch}: {found:?} {}", results[at]));
+        }
+    }
+    assert_eq!(wrong, [""; 0]);
 }
 
 #[test]

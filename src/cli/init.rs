@@ -144,7 +144,7 @@ pub async fn init(args: &InitArgs) -> anyhow::Result<Outcome> {
         screen: Screen::on_stdout(),
         answers: Answers::new(),
     };
-    let summary = [
+    let mut summary = vec![
         row("cluster", args.name.clone()),
         row("endpoint", request.cluster.spec.endpoint.clone()),
         row(
@@ -167,6 +167,7 @@ pub async fn init(args: &InitArgs) -> anyhow::Result<Outcome> {
         dialogue.screen.print(&[Line::step(Label::Done, text)])?;
         return Ok(Outcome::Done);
     }
+    summary.insert(2, row("talos", init.talos_version().to_owned()));
     dialogue.show(&summary)?;
     for candidate in &candidates {
         if let Some(outcome) =
@@ -280,6 +281,7 @@ impl InitArgs {
         let folder = self.state_dir.clone();
         Ok(Request {
             cluster,
+            has_talos_version: self.settings.has_talos_version(),
             machines: self.machine_requests()?,
             patches: self.read_patches()?,
             image: self.image.clone(),

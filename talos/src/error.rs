@@ -151,6 +151,12 @@ impl TalosError {
         self
     }
 
+    /// For the failed read before a call, which was then never sent.
+    pub(crate) fn before_call(mut self) -> Self {
+        self.0.outcome = Outcome::NotCarriedOut;
+        self
+    }
+
     pub(crate) fn with_remote(mut self, text: impl AsRef<str>) -> Self {
         self.0.remote = Some(Sensitive(bounded(text.as_ref(), REMOTE_MAX)));
         self

@@ -41,6 +41,8 @@ pub use model::{
 };
 pub use observer::Observer;
 pub use options::{Clock, DialerOptions, PORT};
-pub use reads::{ApiServer, Diagnostic, Load, Mount, Readiness, ServiceState};
+pub use reads::{
+    ApiServer, Diagnostic, Load, Membership, MembershipPhase, Mount, Readiness, ServiceState,
+};
 pub use talosconfig::{Talosconfig, TalosconfigError};
 pub use upgrade::{Installed, UpgradeApi};

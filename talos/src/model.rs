@@ -176,6 +176,12 @@ pub struct Volume {
     pub size: u64,
     /// The encryption of the volume.
     pub encryption: Encryption,
+    /// Whether one of its keys is in the TPM. It is false if the role may not read that.
+    pub has_tpm_key: bool,
+    /// Whether its only error is that the TPM is locked until the next boot.
+    pub awaits_tpm: bool,
+    /// Whether it is a tmpfs.
+    pub is_in_memory: bool,
 }
 
 /// The requirements of a volume's encryption keys. They determine whether its data can be read after `STATE` was wiped.

@@ -13,6 +13,7 @@ mod servers;
 mod storage;
 mod vitals;
 
+pub use etcd::{Membership, MembershipPhase};
 pub use health::{ApiServer, Readiness};
 pub use vitals::{Diagnostic, Load, Mount, ServiceState};
 

@@ -5,9 +5,11 @@ use crate::connection::Connection;
 use crate::error::{Class, Kind, TalosError};
 use crate::meter::MESSAGE_LIMIT;
 use crate::proto::cosi::state_client::StateClient;
-use crate::proto::cosi::{GetOptions, GetRequest, ListOptions, ListRequest, Resource};
+use crate::proto::cosi::{GetOptions, GetRequest, ListOptions, ListRequest, Metadata, Resource};
 use futures::TryStreamExt;
 use prost::DecodeError;
+use tonic::Request;
+use tonic::metadata::MetadataValue;
 
 /// A resource type with its namespace.
 #[derive(Clone, Copy, Debug)]
@@ -56,12 +58,30 @@ impl Connection {
         id: &str,
         limit: usize,
     ) -> Result<Option<Resource>, TalosError> {
-        let request = GetRequest {
-            namespace: kind.namespace.to_owned(),
-            r#type: kind.name.to_owned(),
-            id: id.to_owned(),
-            options: Some(GetOptions {}),
-        };
+        self.send_get(kind, get_request(kind, id), limit).await
+    }
+
+    /// Reads the metadata of a resource. Talos 1.15 shows some sensitive resources to every role that
+    /// accepts a spec without its secrets (`redactable/mode.go`).
+    pub(crate) async fn metadata(
+        &self,
+        kind: Type,
+        id: &str,
+    ) -> Result<Option<Metadata>, TalosError> {
+        let mut request = get_request(kind, id);
+        request
+            .metadata_mut()
+            .insert("x-talos-dev-redact", MetadataValue::from_static("accept"));
+        let resource = self.send_get(kind, request, MESSAGE_LIMIT).await?;
+        Ok(resource.and_then(|resource| resource.metadata))
+    }
+
+    async fn send_get(
+        &self,
+        kind: Type,
+        request: Request<GetRequest>,
+        limit: usize,
+    ) -> Result<Option<Resource>, TalosError> {
         let mut state = self.state().max_decoding_message_size(limit);
         let call = self.call(kind.name, self.usual(), async {
             Ok(state.get(request).await?.into_inner().resource)
@@ -172,6 +192,15 @@ impl Connection {
         )
         .outcome_unknown()
     }
+}
+
+fn get_request(kind: Type, id: &str) -> Request<GetRequest> {
+    Request::new(GetRequest {
+        namespace: kind.namespace.to_owned(),
+        r#type: kind.name.to_owned(),
+        id: id.to_owned(),
+        options: Some(GetOptions {}),
+    })
 }
 
 /// Decodes the ID and the spec of a resource. A spec of zeros is empty.

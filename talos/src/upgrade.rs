@@ -28,11 +28,8 @@ const OUTPUT_LIMIT: usize = 1024;
 /// Maximum size of the name of a pulled image, in bytes.
 const NAME_LIMIT: usize = 512;
 
-/// The containerd namespace for installer images. `talosctl` uses the same namespace.
-const INSTALLER_STORE: machine::ContainerdInstance = machine::ContainerdInstance {
-    driver: ContainerDriver::Cri as i32,
-    namespace: ContainerdNamespace::NsSystem as i32,
-};
+/// The value of `SELinuxState` with which Talos refuses an installer in the containerd of the CRI.
+const SELINUX_ENFORCING: i32 = 2;
 
 /// The calls with which a machine is upgraded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -91,9 +88,23 @@ impl Connection {
         self.call("ImagePull", TIMEOUT, pull).await.map(drop)
     }
 
+    /// Chooses where installer images are kept. The store of the CRI is on the disk, and `talosctl` uses
+    /// it too. The other one takes memory, so it is used only where Talos requires that (`lifecycle.go`).
+    async fn installer_store(&self) -> Result<machine::ContainerdInstance, TalosError> {
+        let driver = if self.security_state().await?.se_linux_state == SELINUX_ENFORCING {
+            ContainerDriver::Containerd
+        } else {
+            ContainerDriver::Cri
+        };
+        Ok(machine::ContainerdInstance {
+            driver: driver.into(),
+            namespace: ContainerdNamespace::NsSystem.into(),
+        })
+    }
+
     async fn pull_for_install(&self, image: &str) -> Result<String, TalosError> {
         let request = machine::ImageServicePullRequest {
-            containerd: Some(INSTALLER_STORE),
+            containerd: Some(self.installer_store().await?),
             image_ref: image.to_owned(),
         };
         let mut images = ImageServiceClient::with_origin(self.wire(), self.origin())
@@ -127,8 +138,9 @@ impl Connection {
     /// [`Outcome::Unknown`](crate::Outcome), do not repeat the call during the same boot: a second
     /// installation would overwrite the running version, which Talos needs as its fallback.
     pub async fn install(&self, image: &str) -> Result<Installed, TalosError> {
+        let store = self.installer_store().await;
         let request = machine::LifecycleUpgradeRequest {
-            containerd: Some(INSTALLER_STORE),
+            containerd: Some(store.map_err(TalosError::before_call)?),
             source: Some(machine::InstallArtifactsSource {
                 image_name: image.to_owned(),
             }),

@@ -31,7 +31,7 @@ async fn the_page_works_in_a_browser() -> Result<()> {
     let cluster = world
         .cluster(&ClusterSetup {
             workers: 1,
-            ..ClusterSetup::new("prod")
+            ..ClusterSetup::with_talos_1_14("prod")
         })
         .await?;
     cluster.settled().await?;

@@ -295,7 +295,7 @@ test("a failing backup waits for a person, and takes a snapshot on request", asy
 
 test("a patch shows its diff, and a stale form overwrites nothing", async ({ alice: page }) => {
   const text = (value) =>
-    `machine:\n  sysctls:\n    vm.swappiness: "${value}"\n  registries:\n    config:\n      registry.example.com:\n        auth: {username: a, password: "\${PASSWORD}"}\n`;
+    `machine:\n  sysctls:\n    vm.swappiness: "${value}"\n  registries:\n    config:\n      registry.example.com:\n        auth: {username: a, password: "\${PASSWORD}"}\n  env: {NEEDS_REBOOT: "1"}\n`;
   const editor = page.getByRole("textbox", { name: "Patch", exact: true });
   const write = async (value) => {
     await editor.press("ControlOrMeta+a");
@@ -325,7 +325,7 @@ test("a patch shows its diff, and a stale form overwrites nothing", async ({ ali
   await page.goBack();
   await page.reload();
   await shows(20);
-  await expect(page.locator(".cm-lineNumbers .cm-gutterElement:visible")).toHaveText(["1", "2", "3", "4", "5", "6", "7", "8"]);
+  await expect(page.locator(".cm-lineNumbers .cm-gutterElement:visible")).toHaveText(["1", "2", "3", "4", "5", "6", "7", "8", "9"]);
   // Without the editor's styles, the numbers would stand above the text.
   const top = async (it) => (await it.boundingBox()).y;
   const third = page.locator(".cm-lineNumbers").getByText("3");

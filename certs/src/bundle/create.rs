@@ -1,8 +1,8 @@
-//! Creates the secrets of a new cluster: the same keys, formats and lifetimes as `talosctl gen secrets` of Talos v1.14.
+//! Creates the secrets of a new cluster: the same keys, formats and lifetimes as `talosctl gen secrets`.
 
 use super::Part;
-use crate::keys;
 use crate::x509::{datetime, serial};
+use crate::{KeyKind, keys};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use jiff::{SignedDuration, Timestamp};
@@ -12,7 +12,7 @@ use pkcs8::{ObjectIdentifier, PrivateKeyInfoRef};
 use rand::RngExt as _;
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
-    KeyPair, KeyUsagePurpose,
+    KeyPair, KeyUsagePurpose, SignatureAlgorithm,
 };
 use rsa::pkcs1::EncodeRsaPrivateKey as _;
 use rustls_pki_types::PrivatePkcs8KeyDer;
@@ -25,11 +25,21 @@ const BACKDATE: jiff::SignedDuration = jiff::SignedDuration::from_mins(10);
 
 /// Validity of the CAs.
 const LIFE: SignedDuration = SignedDuration::from_hours(87_600);
-/// Size of the key that signs the tokens of ServiceAccounts.
+/// Size of an RSA key, such as the one that signs the tokens of ServiceAccounts.
 const RSA_BITS: usize = 4096;
 
 const ED25519: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.101.112");
 const P256: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.10045.3.1.7");
+const P384: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.132.0.34");
+
+/// The keys of the CAs in a new bundle.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CaKeys {
+    /// Ed25519 for the Talos API and P-256 for the others, as up to Talos 1.14.
+    Ed25519AndP256,
+    /// P-384 for all.
+    P384,
+}
 
 /// A key or a certificate could not be created.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -39,18 +49,22 @@ pub struct CreateError(pub(super) String);
 type Created<T> = Result<T, Box<dyn Error + Send + Sync>>;
 
 /// Creates a bundle, as YAML. This takes several seconds, because of the RSA key.
-pub fn create(now: Timestamp) -> Result<Zeroizing<String>, CreateError> {
-    bundle(now).map_err(|cause| CreateError(cause.to_string()))
+pub fn create(keys: CaKeys, now: Timestamp) -> Result<Zeroizing<String>, CreateError> {
+    bundle(keys, now).map_err(|cause| CreateError(cause.to_string()))
 }
 
 /// Creates a file with only one CA. It is valid at once on a machine whose clock is slow [tolerate-clock-skew].
-pub(super) fn ca_file(part: Part, now: Timestamp) -> Result<Zeroizing<String>, CreateError> {
+pub(super) fn ca_file(
+    part: Part,
+    kind: KeyKind,
+    now: Timestamp,
+) -> Result<Zeroizing<String>, CreateError> {
     let file = || -> Created<Zeroizing<String>> {
-        let (field, organization, key) = match part {
-            Part::TalosApi => ("os", "talos", ed25519_key()?),
-            Part::Kubernetes => ("k8s", "kubernetes", ecdsa_key()?),
+        let (field, organization) = match part {
+            Part::TalosApi => ("os", "talos"),
+            Part::Kubernetes => ("k8s", "kubernetes"),
         };
-        let lines = authority(Some(organization), &key, now.checked_sub(BACKDATE)?)?;
+        let lines = authority(Some(organization), kind, now.checked_sub(BACKDATE)?)?;
         Ok(Zeroizing::new(format!(
             "certs:\n    {field}:{}\n",
             lines.as_str()
@@ -59,12 +73,16 @@ pub(super) fn ca_file(part: Part, now: Timestamp) -> Result<Zeroizing<String>, C
     file().map_err(|cause| CreateError(cause.to_string()))
 }
 
-fn bundle(now: Timestamp) -> Created<Zeroizing<String>> {
-    let etcd = authority(Some("etcd"), &ecdsa_key()?, now)?;
-    let kubernetes = authority(Some("kubernetes"), &ecdsa_key()?, now)?;
+fn bundle(keys: CaKeys, now: Timestamp) -> Created<Zeroizing<String>> {
+    let (talos_kind, kind) = match keys {
+        CaKeys::Ed25519AndP256 => (KeyKind::Ed25519, KeyKind::P256),
+        CaKeys::P384 => (KeyKind::P384, KeyKind::P384),
+    };
+    let etcd = authority(Some("etcd"), kind, now)?;
+    let kubernetes = authority(Some("kubernetes"), kind, now)?;
     // Talos gives this CA no name.
-    let aggregator = authority(None, &ecdsa_key()?, now)?;
-    let talos = authority(Some("talos"), &ed25519_key()?, now)?;
+    let aggregator = authority(None, kind, now)?;
+    let talos = authority(Some("talos"), talos_kind, now)?;
     let service_accounts = Zeroizing::new(STANDARD.encode(rsa_key()?.as_str()));
     // A token can look like a number, so it is quoted.
     Ok(Zeroizing::new(format!(
@@ -85,8 +103,18 @@ fn bundle(now: Timestamp) -> Created<Zeroizing<String>> {
     )))
 }
 
-/// Creates a CA for a key, which is PEM. Returns both as lines of the bundle.
-fn authority(organization: Option<&str>, key: &str, now: Timestamp) -> Created<Zeroizing<String>> {
+/// Creates a CA. Returns its certificate and its key as lines of the bundle.
+fn authority(
+    organization: Option<&str>,
+    kind: KeyKind,
+    now: Timestamp,
+) -> Created<Zeroizing<String>> {
+    let key = match kind {
+        KeyKind::Ed25519 => ed25519_key(),
+        KeyKind::P256 => p256_key(),
+        KeyKind::P384 => ecdsa_key(kind.algorithm(), P384),
+        KeyKind::Rsa => rsa_key(),
+    }?;
     let pkcs8 = keys::private_key(key.as_bytes(), &[])?;
     let mut pair = KeyPair::try_from(&PrivatePkcs8KeyDer::from(pkcs8.as_slice()))?;
     let mut params = CertificateParams::default();
@@ -110,7 +138,7 @@ fn authority(organization: Option<&str>, key: &str, now: Timestamp) -> Created<Z
     let signed = params.self_signed(&pair);
     pair.zeroize();
     let certificate = STANDARD.encode(keys::certificate_pem(signed?.der()));
-    let key = Zeroizing::new(STANDARD.encode(key));
+    let key = Zeroizing::new(STANDARD.encode(key.as_str()));
     Ok(Zeroizing::new(format!(
         "\n        crt: {certificate}\n        key: {}",
         key.as_str()
@@ -125,14 +153,21 @@ pub(crate) fn ed25519_key() -> Created<Zeroizing<String>> {
     Ok(keys::labelled_key_pem("ED25519 PRIVATE KEY", &pkcs8))
 }
 
+pub(crate) fn p256_key() -> Created<Zeroizing<String>> {
+    ecdsa_key(&rcgen::PKCS_ECDSA_P256_SHA256, P256)
+}
+
 /// An ECDSA key as SEC1, with its curve, which Go requires.
-pub(crate) fn ecdsa_key() -> Created<Zeroizing<String>> {
-    let mut pair = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
+fn ecdsa_key(
+    algorithm: &'static SignatureAlgorithm,
+    curve: ObjectIdentifier,
+) -> Created<Zeroizing<String>> {
+    let mut pair = KeyPair::generate_for(algorithm)?;
     let pkcs8 = Zeroizing::new(pair.serialize_der());
     pair.zeroize();
     let info = PrivateKeyInfoRef::from_der(&pkcs8)?;
     let mut key = EcPrivateKey::from_der(info.private_key.as_bytes())?;
-    key.parameters = Some(EcParameters::NamedCurve(P256));
+    key.parameters = Some(EcParameters::NamedCurve(curve));
     let sec1 = Zeroizing::new(key.to_der()?);
     Ok(keys::labelled_key_pem("EC PRIVATE KEY", &sec1))
 }

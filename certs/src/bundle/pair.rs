@@ -2,7 +2,7 @@
 
 use super::layout::Layout;
 use super::{BundleError, CreateError, Part, authority, create, pem_pair, valid_at};
-use crate::{CertificateAuthority, keys};
+use crate::{CertificateAuthority, KeyKind, keys};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use jiff::Timestamp;
@@ -33,9 +33,14 @@ impl CaPair {
     }
 
     /// Creates a new CA, as `talosctl gen secrets` does.
-    pub fn create(part: Part, now: Timestamp) -> Result<Self, CreateError> {
-        let text = create::ca_file(part, now)?;
+    pub fn create(part: Part, kind: KeyKind, now: Timestamp) -> Result<Self, CreateError> {
+        let text = create::ca_file(part, kind, now)?;
         Self::read(text.as_bytes(), part).map_err(|error| CreateError(error.to_string()))
+    }
+
+    /// The algorithm of the key.
+    pub fn kind(&self) -> KeyKind {
+        self.authority.kind()
     }
 
     /// The certificate as PEM.

@@ -7,14 +7,7 @@ use crate::common::version::{Minor, is_older};
 use crate::config::patch_text::contract_of;
 use crate::last_change::{has_deliverable_change, staged_hash};
 use ichor_crds::{MachineRole, SettingsRecord, TalosClusterSpec, TalosMachine, UpgradePolicy};
-
-/// Each minor release of etcd, with the first release of Talos that ships it. The source is
-/// `DefaultEtcdVersion` in Talos's `pkg/machinery/constants`.
-const ETCD_RELEASES: [(Minor, &str); 3] = [
-    (Minor::new(1, 9), "3.5"),
-    (Minor::new(1, 11), "3.6"),
-    (Minor::new(1, 14), "3.7"),
-];
+use ichor_machineconfig::talos::releases;
 
 /// A request to downgrade Talos.
 #[derive(Clone, Copy, Debug)]
@@ -116,14 +109,7 @@ impl Downgrade<'_> {
 }
 
 fn etcd_version(talos: Minor) -> Option<&'static str> {
-    if !talos.is_known_talos() {
-        return None;
-    }
-    let (_, etcd) = ETCD_RELEASES
-        .iter()
-        .rev()
-        .find(|(first, _)| *first <= talos)?;
-    Some(etcd)
+    Some(releases::of(talos)?.etcd)
 }
 
 /// Refuses the downgrade of a control plane unless both releases of Talos are known to ship the

@@ -48,6 +48,20 @@ pub struct Candidate<'a> {
     pub ungraceful: bool,
 }
 
+/// What a control plane says about its own place in etcd [talos-etcd-controllers].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Standing {
+    /// Talos does not say, as before 1.15.
+    #[default]
+    Unreported,
+    /// Its etcd has not been healthy on this boot, whatever its stage.
+    NeverRan,
+    /// It is a learner, which joins again unless it leaves by itself.
+    Learner,
+    /// Its etcd has been healthy on this boot.
+    HasRun,
+}
+
 /// The members of etcd, as seen from one machine.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Etcd {
@@ -55,6 +69,8 @@ pub struct Etcd {
     pub answer: EtcdAnswer,
     /// Whether no other control plane of the managed cluster is known. The caller sets it.
     pub alone: bool,
+    /// What the machine says about itself. The caller sets it.
+    pub standing: Standing,
     /// The machine's own member, as lower-case hex.
     pub own: Option<String>,
     /// Whether another control plane reports the same member as its own. A cloned disk has the member ID of its original.

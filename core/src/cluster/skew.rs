@@ -6,13 +6,11 @@
 //! machines.
 
 use crate::MachineExt as _;
+use crate::common::version::NEWEST_TALOS;
 use crate::common::version::{Minor, is_older, numbers};
 use ichor_crds::TalosMachine;
+use ichor_machineconfig::talos::releases::{self, TestStatus};
 use ichor_machineconfig::without_variant;
-
-/// The newest known patch release of each minor release of Talos that can be an intermediate step
-/// of an upgrade.
-const TALOS_STEP_RELEASES: [&str; 4] = ["v1.10.9", "v1.11.6", "v1.12.11", "v1.13.9"];
 
 /// The versions that a machine runs, as far as they are known.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -80,7 +78,10 @@ impl Product {
 
 /// Whether Ichor's support for a version of Talos, such as `v1.15.0`, is only a preview.
 pub fn is_talos_preview(version: &str) -> bool {
-    Minor::of(version).is_some_and(|minor| minor >= Minor::new(1, 15))
+    Minor::of(version).is_some_and(|minor| match releases::of(minor) {
+        Some(release) => release.status == TestStatus::Preview,
+        None => minor > NEWEST_TALOS,
+    })
 }
 
 /// Warns if Ichor's support for a version of Talos is only a preview.
@@ -135,9 +136,9 @@ pub fn downgrade_refusal(name: &str, runs: Minor) -> String {
 /// The text has no subject, and begins with "skips".
 pub fn skipped_minor_refusal(name: &str, runs: Minor) -> String {
     let next = runs.next();
-    let known = TALOS_STEP_RELEASES
-        .into_iter()
-        .find(|step| name == Product::Talos.name() && Minor::of(step) == Some(next));
+    let known = releases::of(next)
+        .filter(|_| name == Product::Talos.name())
+        .map(|release| release.last_patch);
     let version = known.map_or_else(|| format!("{next}.0"), str::to_owned);
     format!(
         "skips a minor release after the running {name} {runs}: upgrade one minor release at a time, first to {version} or a later patch release"
@@ -188,14 +189,14 @@ pub(crate) fn next_step(
         return None;
     }
     let next = oldest.next();
-    let known_steps: &[&str] = match product {
-        Product::Talos => &TALOS_STEP_RELEASES,
-        Product::Kubernetes => &[],
+    let known_step = match product {
+        Product::Talos => releases::of(next).map(|release| release.last_patch),
+        Product::Kubernetes => None,
     };
     let newest = machines
         .iter()
         .filter_map(|machine| machine.version(product))
-        .chain(known_steps.iter().copied())
+        .chain(known_step)
         .filter(|version| Minor::of(version) == Some(next) && !version.contains('-'))
         .max_by_key(|version| numbers(version));
     Some(newest.map_or_else(|| format!("{next}.0"), str::to_owned))

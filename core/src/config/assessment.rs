@@ -1,18 +1,21 @@
 //! Decides whether a change applies at once on a machine, or needs a reboot or a wipe
 //! [compare-by-meaning].
 //!
-//! The table of effects (`machineconfig/src/talos/effects.rs`) gives the worst case for each setting. A
+//! The table of effects (`machineconfig/src/talos/kinds/effects.rs`) gives the worst case for each setting. A
 //! machine may need less, depending on its Talos version, its disks and the order of its lists.
 
 use super::lookup::{MAIN, find};
+use super::volumes;
 use crate::MachineExt as _;
 use crate::common::text::hash;
+use crate::common::version::Feature;
 use crate::common::version::Minor;
 use crate::earlier::effects::{
     keeps_reboot_for_features, keeps_wipe_for_ephemeral, keeps_worst_case,
 };
 use crate::last_change::{LastChange, pending_blocker, pending_hash};
 use ichor_crds::{Install, TalosMachine};
+use ichor_machineconfig::talos::features::Since;
 use ichor_machineconfig::{
     Concealed, Config, DIFFERENCES_MAX, Difference, Effect, Inventory, disk_expression, effect,
     size_in_bytes,
@@ -45,12 +48,19 @@ impl Assessment {
             has_inherited_effects: false,
             assumed_disk: None,
         };
+        await_boot_for_tpm(
+            &mut by_table.differences,
+            machine,
+            current,
+            &by_table.config,
+        );
         if effect(&by_table.differences) == Effect::Immediate {
             return by_table;
         }
         let config = by_table.config.clone().in_order_of(current);
         let mut differences = concealed.diff_by_name(current, &config);
         let assumed_disk = lower_effects(&mut differences, machine, last, current, &config);
+        await_boot_for_tpm(&mut differences, machine, current, &config);
         let is_same = differences.len() == by_table.differences.len()
             && std::iter::zip(&differences, &by_table.differences)
                 .all(|(by_name, by_position)| by_name.is_same_change(by_position));
@@ -91,6 +101,7 @@ pub fn differences_to_show(
     let ordered = rendered.clone().in_order_of(current);
     let mut differences = concealed.diff_by_name(current, &ordered);
     lower_effects(&mut differences, machine, last, current, &ordered);
+    await_boot_for_tpm(&mut differences, machine, current, &ordered);
     differences.into_iter().map(Difference::labelled).collect()
 }
 
@@ -115,6 +126,35 @@ pub(crate) fn is_ephemeral(path: &str) -> bool {
         || path.starts_with("VolumeConfig EPHEMERAL: provisioning")
 }
 
+/// Makes a volume that gets a TPM key wait for a reboot [test-tpm-volumes-by-boot].
+fn await_boot_for_tpm(
+    differences: &mut [Difference],
+    machine: &TalosMachine,
+    current: &Config,
+    rendered: &Config,
+) {
+    if machine
+        .talos_version()
+        .is_some_and(|version| Feature::TpmLock.is_missing_in(version))
+    {
+        return;
+    }
+    for id in volumes::with_added_tpm_key(current, rendered) {
+        for difference in differences
+            .iter_mut()
+            .filter(|it| volumes::has_path(&id, &it.path))
+        {
+            difference.effect = difference.effect.max(Effect::Reboot);
+        }
+    }
+}
+
+/// Returns the release that a configuration needs, if the machine is known to run an older one.
+pub(super) fn missing_release(machine: &TalosMachine, rendered: &Config) -> Option<Since> {
+    let (since, _) = rendered.newer_settings().into_iter().max()?;
+    (since.is_reached_by(machine.talos_version()?) == Some(false)).then_some(since)
+}
+
 /// Lowers the effect of each difference for which this machine needs less than the table says.
 ///
 /// Returns the new installation disk if a lowered effect assumes that Talos runs from that disk.
@@ -129,16 +169,24 @@ fn lower_effects(
     if differences.len() >= DIFFERENCES_MAX {
         return None;
     }
+    // An upgrade of Ichor or Talos must not send a change that people expect with a reboot.
+    let is_pending =
+        pending_hash(machine).is_some_and(|pending| pending == hash(&rendered.to_yaml()));
+    // The machine gets such a configuration only after its upgrade.
+    let next_release = missing_release(machine, rendered);
+    let has_feature =
+        |feature: Feature| has_finished(machine, feature) || next_release >= Some(feature.since());
     let mut assumed_disk = None;
     for difference in differences {
         if is_live_feature(difference) && keeps_reboot_for_features(machine, rendered) {
-            difference.is_live_since_1_14 = false;
+            difference.live_since = None;
         }
         let needs_wipe = difference.effect == Effect::Installation;
         // Talos does not reload udev when its last rule is removed.
         let removes_last_udev_rule = difference.path.starts_with("machine.udev")
             && find(rendered, MAIN, "/machine/udev/rules/0").is_none();
-        if difference.is_live_since_1_14 && runs_1_14_or_later(machine) && !removes_last_udev_rule {
+        let is_live = !is_pending && difference.live_since.is_some_and(has_feature);
+        if is_live && !removes_last_udev_rule {
             difference.effect = Effect::Immediate;
         } else if needs_wipe && is_install_disk(&difference.path) {
             if is_revert(machine, last, current, rendered, is_install_disk) {
@@ -169,17 +217,18 @@ fn lower_effects(
     assumed_disk
 }
 
-/// Whether a difference is in `machine.features`, and Talos applies it at once from 1.14 on.
+/// Whether a difference is in `machine.features`, and a newer Talos applies it at once.
 fn is_live_feature(difference: &Difference) -> bool {
-    difference.is_live_since_1_14 && difference.path.starts_with("machine.features.")
+    difference.live_since.is_some() && difference.path.starts_with("machine.features.")
 }
 
-/// Whether the machine is known to run Talos 1.14 or later. Alphas and betas of 1.14.0 do not
+/// Whether the machine is known to have a feature. The alphas and betas of its first release do not
 /// count, because they may lack a controller that applies a setting without a reboot.
-fn runs_1_14_or_later(machine: &TalosMachine) -> bool {
+fn has_finished(machine: &TalosMachine, feature: Feature) -> bool {
     machine.talos_version().is_some_and(|version| {
-        let is_early = version.starts_with("v1.14.0-alpha") || version.starts_with("v1.14.0-beta");
-        Minor::of(version) >= Some(Minor::new(1, 14)) && !is_early
+        let is_first = Minor::of(version) == Some(feature.since().minor);
+        let is_early = is_first && (version.contains("-alpha") || version.contains("-beta"));
+        feature.is_in(version) && !is_early
     })
 }
 

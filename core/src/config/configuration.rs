@@ -4,13 +4,17 @@
 pub use crate::common::text::hash;
 pub use ichor_machineconfig::kubernetes_version;
 
+use super::assessment::missing_release;
+use super::volumes;
 use crate::MachineExt as _;
+use crate::common::version::Feature;
 use crate::config::assessment::Assessment;
 use crate::config::claims::{Claim, Conflict, claims};
 use crate::config::disks::selects_confirmed_disk;
 use crate::config::encryption::lacks_key;
 use crate::config::harmful::{self, Variables};
 use crate::config::install_settings::INSTALL_IMAGE;
+use crate::config::kept::{self, Kept};
 use crate::config::lookup::find;
 use crate::config::risks::Risks;
 use crate::config::tested::{Refusal, Tested, TestedPatches};
@@ -18,6 +22,7 @@ use crate::config::{patch_text, reach, reboot_cause, rotation, sections, skew, s
 use crate::earlier::render::{Rewrite, corrections};
 use crate::last_change::LastChange;
 use ichor_crds::{Install, Source, TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage};
+use ichor_machineconfig::talos::features::Since;
 use ichor_machineconfig::{
     Concealed, Config, Difference, Encryption, Finding, Input, Inventory, Part, RankedPatch,
     RenderError, Running, Secrets, Skipped, Weight, findings, findings_allowing,
@@ -163,11 +168,29 @@ pub struct Update {
     /// A new installation disk. The update waits until the machine has shown that Talos runs from
     /// this disk.
     pub unconfirmed_disk: Option<Install>,
+    /// The release of Talos that `rendered` needs, if the machine runs an older one.
+    pub missing_release: Option<Since>,
+    /// The IDs of the volumes that get a TPM key.
+    pub new_tpm_volumes: Vec<String>,
+    /// The test of new TPM volumes, for a control plane of the cluster in which Ichor runs.
+    pub volume_trial: Option<Box<VolumeTrial>>,
     /// Whether a patch sets the installer image. The image alone does not show this, because a
     /// configuration keeps its image after that patch is deleted.
     pub has_patched_image: bool,
+    /// The settings for which `rendered` follows the machine instead of the objects.
+    pub kept: Vec<Kept>,
     /// What the configuration was rendered from.
     pub sources: Box<[Source]>,
+}
+
+/// A configuration in try mode that shows whether new TPM volumes would open at the next boot
+/// [test-tpm-volumes-by-boot].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct VolumeTrial {
+    /// The running configuration with only these volumes added.
+    pub configuration: Rendered,
+    /// Their IDs.
+    pub volumes: Vec<String>,
 }
 
 impl Update {
@@ -227,9 +250,31 @@ impl Objects {
         secrets: &Secrets,
         tested: &TestedPatches,
     ) -> Result<Config, ConfigurationError> {
+        let (config, _) = self.render_keeping(current, secrets, tested)?;
+        Ok(config)
+    }
+
+    /// Like [`Self::render_using`], and also returns the settings that stay as `current` has them.
+    fn render_keeping(
+        &self,
+        current: Option<&Config>,
+        secrets: &Secrets,
+        tested: &TestedPatches,
+    ) -> Result<(Config, Vec<Kept>), ConfigurationError> {
         let patches = self.parse_patches(tested)?;
-        self.render_with(current, secrets, &patches)
-            .map_err(|error| self.conceal(error.into()))
+        let declared = self
+            .render_with(current, secrets, &patches)
+            .map_err(|error| self.conceal(error.into()))?;
+        Ok(match current {
+            Some(current) => kept::apply(
+                &self.cluster.spec,
+                &self.machine,
+                || self.concealed(),
+                current,
+                declared,
+            ),
+            None => (declared, Vec::new()),
+        })
     }
 
     /// Returns the parts of the patches that no message may contain.
@@ -371,14 +416,14 @@ impl Objects {
         secrets: &Secrets,
         tested: &TestedPatches,
     ) -> Result<Update, ConfigurationError> {
-        let mut config = self
-            .render_using(Some(current), secrets, tested)?
-            .keep_unknown(current);
+        let (config, kept) = self.render_keeping(Some(current), secrets, tested)?;
+        let mut config = config.keep_unknown(current);
         let is_control_plane = self.machine.is_control_plane();
         rotation::keep_cas_if_served_last(&self.cluster, is_control_plane, current, &mut config);
         self.refuse_new_harm(Some(current), &config, secrets)?;
         Ok(Update {
             added: self.check_render(Some(current), &config, secrets)?,
+            kept,
             ..self.compare(current, config, secrets, tested)
         })
     }
@@ -418,6 +463,23 @@ impl Objects {
         );
         let rotated_fields = rotation::replaceable_fields(&self.cluster, current);
         risks.keys.retain(|field| !rotated_fields.contains(field));
+        // Try mode is for changes of the network, and for the control planes of the cluster in
+        // which Ichor runs [try-network-changes] [try-the-only-api-server].
+        let is_own_control_plane =
+            self.machine.is_control_plane() && reach::runs_ichor(&self.cluster);
+        let locks_tpm = self
+            .machine
+            .talos_version()
+            .is_some_and(|version| Feature::TpmLock.is_in(version));
+        let volume_trial = (is_own_control_plane && locks_tpm)
+            .then(|| volumes::with_new_volumes(current, &config))
+            .flatten()
+            .map(|(tried, volumes)| {
+                Box::new(VolumeTrial {
+                    configuration: Rendered::new(&tried, concealed.clone()),
+                    volumes,
+                })
+            });
         let mut rendered = Rendered::new(&config, concealed);
         let mut parts = Vec::new();
         if !differences.is_empty() {
@@ -434,16 +496,17 @@ impl Objects {
             others.render_using(Some(current), secrets, tested).ok()
         };
         let has_patched_image = self.has_patched_image(&config, secrets, tested);
-        // Try mode is for changes of the network, and for the control planes of the cluster in
-        // which Ichor runs [try-network-changes] [try-the-only-api-server].
-        let is_own_control_plane =
-            self.machine.is_control_plane() && reach::runs_ichor(&self.cluster);
         let mut tried_sections = Vec::new();
         if risks.network.is_some() || is_own_control_plane {
             tried_sections.extend(parts.iter().map(|part| sections::of(&part.path)));
             tried_sections.dedup();
         }
         Update {
+            missing_release: (!differences.is_empty())
+                .then(|| missing_release(&self.machine, &config))
+                .flatten(),
+            new_tpm_volumes: volumes::with_added_tpm_key(current, &config),
+            volume_trial,
             has_patched_image,
             sources: sources::of(&self.cluster, &self.machine, &self.patches, &self.storages),
             tried_patches: reboot_cause::causing_patches(
@@ -467,6 +530,7 @@ impl Objects {
             differences,
             added: Vec::new(),
             shared: Vec::new(),
+            kept: Vec::new(),
             has_inherited_effects,
             unconfirmed_disk: assumed_disk,
         }

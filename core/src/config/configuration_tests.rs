@@ -132,7 +132,7 @@ fn a_newer_talos_changes_no_byte_until_the_contract_is_edited() {
 #[test]
 fn patches_cannot_select_another_disk_for_the_first_configuration() {
     for contract in CONTRACTS {
-        let in_main = *contract != "v1.14";
+        let in_main = !["v1.14", "v1.15"].contains(contract);
         let disk = if in_main {
             "machine: {install: {disk: /dev/sdb}}"
         } else {

@@ -5,8 +5,7 @@
 //! them means to set them in a patch, so that existing tokens stay valid with a new endpoint.
 
 use super::lookup::{MAIN, find};
-use super::patch_text::SPLIT_CONTRACT;
-use crate::common::version::Minor;
+use crate::common::version::Feature;
 use ichor_crds::text::bounded;
 use ichor_crds::{Acceptance, RiskyChange, is_object_name};
 use ichor_machineconfig::{Concealed, Config, network};
@@ -52,10 +51,10 @@ enum Format {
 pub fn warning(change: &RiskyChange, contract: &str) -> Option<String> {
     match change.setting.as_str() {
         Acceptance::ENDPOINT => {
-            let format = if Minor::of_release(contract) < Minor::of_release(SPLIT_CONTRACT) {
-                Format::Legacy
-            } else {
+            let format = if Feature::KubernetesDocuments.is_in_contract(contract) {
                 Format::Document
+            } else {
+                Format::Legacy
             };
             let advice = pin_advice(change.current.as_deref()?, &TOKEN_ARGUMENTS, format);
             Some(format!("{advice}. Skip this if both are pinned already"))

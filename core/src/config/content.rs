@@ -30,6 +30,7 @@ use super::configuration::{ConfigurationError, Objects, Rendered, Update, hash};
 use super::places::is_name_or_address;
 use super::sections;
 use crate::last_change::{Content, ID_LENGTH};
+use ichor_machineconfig::CONTRACTS;
 use ichor_machineconfig::{Config, Part, Secrets, sample};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -53,8 +54,8 @@ pub fn render_for_unread_machine(
     let Some(change) = last_change.filter(|change| !change.is_fully_in(&usual)) else {
         return Ok(usual);
     };
-    let samples = ["v1.13", "v1.14"]
-        .into_iter()
+    let samples = CONTRACTS
+        .iter()
         .filter_map(|contract| sample(contract, !plain.is_worker()));
     let mut forms: Vec<Config> = samples
         .map(|sample| plain.clone().placed_like(&sample))

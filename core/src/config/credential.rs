@@ -1,12 +1,13 @@
 //! Finds credentials in a patch or in other text [never-show-secrets].
 //!
 //! Commands refuse and fail because of this rule, so it needs evidence: a value under the name of a
-//! credential, a private key, or a password in a URL. Comments, variables and values that SOPS has
+//! credential or in a field that Talos redacts, a private key, or a password in a URL. Comments, variables and values that SOPS has
 //! encrypted are not credentials.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use ichor_crds::text::bounded;
+use ichor_machineconfig::talos::redacted::{may_become_secret, secrets_in};
 use serde_json::{Map, Value};
 use std::fmt;
 
@@ -75,6 +76,8 @@ const TEXT_FIELDS: [&str; 4] = [
 /// Maximum number of YAML texts that are parsed within each other, such as a Secret's file in a
 /// manifest in a patch. Deeper texts are searched line by line.
 const NESTED_TEXTS_MAX: usize = 5;
+/// Maximum depth of a field that Talos redacts.
+const PATH_DEPTH_MAX: usize = 16;
 /// Minimum length of a token that takes the place of the user in a URL.
 const URL_TOKEN_MIN: usize = 20;
 /// Maximum length of a name in a message.
@@ -125,10 +128,17 @@ impl Credential {
         Some(Self::all_in(text).into_iter().next()?.kind)
     }
 
+    /// Whether a patch has a credential, or a value that another patch may mark as one. That is too little
+    /// evidence to refuse the patch, but enough not to copy it to a place without protection.
+    pub fn may_be_in(patch: &str) -> bool {
+        let documents = serde_saphyr::from_multiple::<Value>(patch.trim_start_matches('\u{feff}'));
+        Self::first_in(patch).is_some() || documents.iter().flatten().any(may_become_secret)
+    }
+
     /// Returns what the first credential in a parsed document is.
     pub fn first_in_document(document: &Value) -> Option<CredentialKind> {
         let mut search = Search::default();
-        search.value(document);
+        search.document(document, &[]);
         Some(search.found.into_iter().next()?.kind)
     }
 
@@ -210,7 +220,7 @@ impl Search {
         {
             self.depth += 1;
             for document in &documents {
-                self.value(document);
+                self.document(document, &documents);
             }
             self.depth -= 1;
             return;
@@ -221,6 +231,25 @@ impl Search {
                 return;
             }
             self.line(line);
+        }
+    }
+
+    /// Searches a document. Whatever Talos redacts in it is a credential, unless it is a variable.
+    fn document(&mut self, document: &Value, beside: &[Value]) {
+        self.value(document);
+        let operations = document.as_array().into_iter().flatten();
+        let written: Vec<Value> = operations.filter_map(written_by).collect();
+        let parts = written.iter().chain([document]);
+        for secret in parts.flat_map(|part| secrets_in(part, beside)) {
+            let text = secret
+                .value
+                .as_str()
+                .map_or_else(|| secret.value.to_string(), str::to_owned);
+            // A file with a variable in one line may have a password in the next.
+            let is_variable = is_placeholder(&text) && text.trim().lines().count() <= 1;
+            if !is_variable && self.found.iter().all(|found| found.value != text) {
+                self.add(CredentialKind::Named(secret.field.to_owned()), &text);
+            }
         }
     }
 
@@ -324,6 +353,17 @@ impl Search {
             }
         }
     }
+}
+
+/// Returns a document with the value that an operation of a JSON patch writes.
+fn written_by(operation: &Value) -> Option<Value> {
+    let path = operation["path"].as_str()?.strip_prefix('/')?;
+    let nest = |value, key: &str| serde_json::json!({ key: value });
+    Some(
+        path.rsplit('/')
+            .take(PATH_DEPTH_MAX)
+            .fold(operation.get("value")?.clone(), nest),
+    )
 }
 
 fn without_comment(line: &str) -> &str {

@@ -4,18 +4,16 @@
 //! does not have it yet, which also covers patches in Secrets. If Ichor is wrong, the annotation
 //! `allow-unknown` of a patch exempts a setting.
 
+use super::breaking;
 use super::ignored;
 use super::patch_text::allowed_by;
 use crate::HasConditions as _;
-use crate::common::version::Minor;
+use crate::common::version::Feature;
 use ichor_crds::conditions::{READY, machine as reason};
 use ichor_crds::text::quoted;
 use ichor_crds::{ALLOW_UNKNOWN, TalosClusterSpec, TalosConfigPatch, TalosMachine};
 use ichor_machineconfig::{Allowed, Config, firewall, static_pod_files};
-use std::ops::RangeInclusive;
 
-/// The releases of Talos that write `machine.files` before `/etc/kubernetes` is writable.
-const NO_STATIC_POD_FILES: RangeInclusive<Minor> = Minor::new(1, 10)..=Minor::new(1, 13);
 const FILES: &str = "machine.files";
 /// The settings that can close the port of the Talos API. Either name allows that.
 const FIREWALL: [&str; 2] = [
@@ -55,6 +53,8 @@ pub(crate) enum Variables {
 pub(crate) struct Check {
     allowed: Allowed,
     variables: Variables,
+    /// The versions of Talos that the machine runs, and is declared to run.
+    versions: Vec<String>,
     fails_with_static_pod_file: bool,
 }
 
@@ -68,14 +68,18 @@ impl Check {
         patches: impl IntoIterator<Item = &'a TalosConfigPatch>,
         variables: Variables,
     ) -> Self {
-        let fails_with_static_pod_file = running
+        let versions: Vec<String> = running
             .into_iter()
             .chain([cluster.talos_version.as_str()])
-            .filter_map(Minor::of)
-            .any(|release| NO_STATIC_POD_FILES.contains(&release));
+            .map(str::to_owned)
+            .collect();
+        let fails_with_static_pod_file = versions.iter().any(|version| {
+            Feature::EarlyFiles.is_in(version) && Feature::StaticPodFiles.is_missing_in(version)
+        });
         Self {
             allowed: allowed_by(patches),
             variables,
+            versions,
             fails_with_static_pod_file,
         }
     }
@@ -83,6 +87,14 @@ impl Check {
     /// Returns the harmful values of a configuration.
     pub(crate) fn harms(&self, config: &Config) -> Vec<Harm> {
         let mut harms = self.unusable_values(config);
+        harms.extend(
+            breaking::rejections(&self.versions, config)
+                .into_iter()
+                .map(|text| Harm {
+                    identity: ("rejected", text.clone()),
+                    text,
+                }),
+        );
         if self.fails_with_static_pod_file && !self.allowed.has(FILES) {
             harms.extend(static_pod_files(config).map(|path| {
                 let problem = format!(

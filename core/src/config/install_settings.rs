@@ -2,7 +2,7 @@
 //! installation or upgrade.
 
 use crate::common::text::hash;
-use crate::common::version::Minor;
+use crate::common::version::Feature;
 use ichor_crds::BootImage;
 use serde_json::Value;
 
@@ -21,6 +21,8 @@ pub struct InstallSettings {
     pub has_kernel_args: bool,
     /// Whether the installer gives GRUB the kernel arguments of its image.
     pub has_image_args: bool,
+    /// Whether the configuration has no `machine.install`.
+    lacks_section: bool,
     /// The hashes of the kernel arguments from the configuration. The arguments may be secret.
     kernel_args: Vec<String>,
 }
@@ -51,6 +53,7 @@ impl InstallSettings {
         Some(Self {
             kernel_args: arguments.map(hash).collect(),
             image: image.map(str::to_owned),
+            lacks_section: install.is_null(),
             has_kernel_args: install["extraKernelArgs"].get(0).is_some() && !grub_uses_image_args,
             has_image_args: grub_uses_image_args || of_kind("UnattendedInstallConfig").is_some(),
         })
@@ -64,12 +67,9 @@ impl InstallSettings {
     /// Whether an upgrade would ignore the kernel arguments of the new image. `version` and
     /// `running` are the Talos version and the image that the machine runs now.
     ///
-    /// From Talos 1.14 on, the newer upgrade calls always use the arguments of the image
-    /// (`lifecycle.go`). But if the configuration has kernel arguments of its own, Ichor upgrades
-    /// with the older call, because only that call passes them to the installer.
+    /// The installer decides that from the configuration (`cmd/installer/cmd/installer/install.go`).
     pub(crate) fn ignores_image_args(&self, version: &str, running: &BootImage) -> bool {
-        let always_uses_image_args = !self.has_kernel_args
-            && Minor::of(version).is_some_and(|minor| minor >= Minor::new(1, 14));
+        let always_uses_image_args = self.lacks_section && Feature::ImageArguments.is_in(version);
         // A unified kernel image (UKI) contains its arguments, so only GRUB can ignore them.
         running.uki != Some(true) && !self.has_image_args && !always_uses_image_args
     }
@@ -85,7 +85,9 @@ mod tests {
         for (text, version, uki, has_kernel_args, ignores) in [
             ("machine: {install: {}}", "v1.13.9", false, false, true),
             ("machine: {install: {}}", "v1.13.9", true, false, false),
-            ("machine: {install: {}}", "v1.14.0", false, false, false),
+            ("machine: {install: {}}", "v1.14.8", false, false, true),
+            ("machine: {}", "v1.13.9", false, false, true),
+            ("machine: {}", "v1.14.0", false, false, false),
             (
                 "machine: {install: {extraKernelArgs: []}}",
                 "v1.13.9",

@@ -17,3 +17,9 @@ pub(super) fn find<'a>(config: &'a Config, kind: &str, pointer: &str) -> Option<
         .find(|document| document.kind() == kind)?;
     document.value().pointer(pointer)
 }
+
+/// Whether Talos derives a missing hostname from the identity of the machine, and not from its address.
+pub(super) fn has_stable_hostname(config: &Config) -> bool {
+    find(config, MAIN, "/machine/features/stableHostname").is_some_and(|value| *value == true)
+        || find(config, "HostnameConfig", "/auto").is_some_and(|auto| *auto == "stable")
+}

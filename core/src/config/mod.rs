@@ -2,20 +2,22 @@
 //! and its image.
 
 pub mod assessment;
-pub mod breaking;
 pub mod claims;
 pub mod configuration;
 pub mod consequences;
 pub mod content;
+pub mod contract;
 pub mod credential;
 pub mod disks;
 pub mod encryption;
+pub mod etcd;
 pub(crate) mod etcd_quota;
 pub mod fleet;
 mod harmful;
 pub mod ignored;
 pub mod image;
 pub mod install_settings;
+pub mod kept;
 pub mod lifetime;
 pub mod links;
 mod lookup;
@@ -37,3 +39,6 @@ pub(crate) mod tags;
 pub mod target;
 pub mod tested;
 pub mod untried;
+pub mod volumes;
+
+pub use ichor_machineconfig::breaking;

@@ -16,9 +16,6 @@ use kube::ResourceExt as _;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-/// The contract from which the main document is split into many smaller documents.
-pub const SPLIT_CONTRACT: &str = "v1.14";
-
 /// Whether the text of the patch is in a Secret that was not read.
 pub fn is_unread(spec: &TalosConfigPatchSpec) -> bool {
     spec.secret_ref.is_some() && spec.patch.is_empty()
@@ -74,44 +71,6 @@ pub fn other_contract(spec: &TalosConfigPatchSpec, cluster: &TalosClusterSpec) -
     (patch_contract != cluster_contract).then(|| {
         format!(
             "it is written for contract {patch_contract}, but the cluster has {cluster_contract}. Its machines keep their configuration until spec.contract of the patch equals spec.versionContract of the cluster"
-        )
-    })
-}
-
-/// Returns a message if a machine must wait before it moves to contract v1.14, because fewer
-/// patches for that contract exist than `spec.contractPatches` announces [contract-with-patches].
-/// `patches` are all patches of the cluster.
-pub(crate) fn wait_for_contract_patches<'a>(
-    cluster: &TalosClusterSpec,
-    patches: impl Iterator<Item = &'a TalosConfigPatchSpec>,
-    current: &Config,
-) -> Option<String> {
-    let wanted = usize::try_from(cluster.contract_patches?).ok()?;
-    let contract = contract_of(cluster);
-    // Require all three documents: a migration adds them all, whereas a hand-written configuration
-    // may have just one.
-    let has = |kind: &str| {
-        current
-            .documents()
-            .iter()
-            .any(|document| document.kind() == kind)
-    };
-    let is_migrated = [
-        "DiscoveryIdentityConfig",
-        "KubeAPIServerCAConfig",
-        "KubeNetworkConfig",
-    ]
-    .into_iter()
-    .all(has);
-    if contract != SPLIT_CONTRACT || is_migrated {
-        return None;
-    }
-    let found = patches
-        .filter(|patch| patch.contract.as_deref() == Some(contract))
-        .count();
-    (found < wanted).then(|| {
-        format!(
-            "{found} of {wanted} patches for contract {contract} exist, and the machine keeps its configuration until all do. Apply the others, or lower spec.contractPatches of the TalosCluster"
         )
     })
 }

@@ -7,6 +7,7 @@
 use super::configuration::{ConfigurationError, Objects};
 use super::patch_text;
 use ichor_crds::{MachineRole, TalosCluster, TalosConfigPatch, TalosMachine};
+use ichor_machineconfig::Merging;
 use ichor_machineconfig::{
     Allowed, Config, Patch, Secrets, derive, diff, kubernetes_version, protected_changes,
     without_variant,
@@ -15,8 +16,7 @@ use serde_json::json;
 
 /// The placeholder disk that Talos's generator gets. A patch replaces it with the real disk.
 const PLACEHOLDER_DISK: &str = "/dev/sda";
-/// The kind of the document that selects the installation disk under contract v1.14. If a patch of
-/// this document names no disk, talosctl drops the disk, whereas Ichor keeps it.
+/// The kind of the document that selects the installation disk from contract v1.14 on.
 const INSTALL: &str = "UnattendedInstallConfig";
 
 /// The inputs of Talos's generator, besides the name, the endpoint, the contract and the secrets of
@@ -87,18 +87,14 @@ pub fn of<'a>(objects: &'a Objects, config: &Config, secrets: &Secrets) -> Optio
     let recipe_for = |first: &Config, patches| Recipe {
         kubernetes_version: version.to_owned(),
         disk,
-        own: ichor_machineconfig::patch_text(&derive(
-            &without_replaced_fields(&generated, first),
-            first,
-        )),
+        own: ichor_machineconfig::patch_text(&derive(&generated, first, Merging::TALOSCTL)),
         patches,
     };
     let mut ordered: Vec<_> = objects.patches.iter().collect();
     ordered.sort_by_key(|patch| (patch.spec.priority, &patch.metadata.name));
     let unpatched = objects.render_unpatched(Some(config), secrets).ok();
-    let keeps_disk = !objects.patches.iter().any(may_drop_disk);
     let with_patches = unpatched
-        .filter(|first| keeps_disk && has_secrets_in_place(first))
+        .filter(|first| has_secrets_in_place(first))
         .map(|first| recipe_for(&first, ordered));
     // Prefer the recipe that keeps the user's patches. Otherwise put everything into one patch.
     with_patches
@@ -109,29 +105,6 @@ pub fn of<'a>(objects: &'a Objects, config: &Config, secrets: &Secrets) -> Optio
                 .apply_to(&generated)
                 .is_some_and(|patched| diff(&patched, config).is_empty())
         })
-}
-
-/// Returns `generated` without the fields that `wanted` changes and that talosctl replaces instead
-/// of merging. A patch that is derived from the result then has the whole value of each such field.
-fn without_replaced_fields(generated: &Config, wanted: &Config) -> Config {
-    let mut rest = generated.clone();
-    let kept = wanted.merged_fields();
-    for field in generated
-        .merged_fields()
-        .iter()
-        .filter(|field| !kept.contains(field))
-    {
-        let text = format!(
-            "{{apiVersion: v1alpha1, kind: {}, {}: {{$patch: delete}}}}",
-            field.document, field.name
-        );
-        // A failed deletion can be ignored here, because `of` checks each recipe before returning
-        // it.
-        if let Ok(shorter) = Patch::parse(&text).and_then(|deletion| deletion.apply(&rest)) {
-            rest = shorter;
-        }
-    }
-    rest
 }
 
 /// Renders what the generator makes without any patch [render-like-talos].
@@ -172,15 +145,8 @@ impl Recipe<'_> {
             .map(|patch| patch_text::parse(&patch.spec, &Allowed::default()).ok());
         let mut config = generated.clone();
         for patch in own.into_iter().chain(others) {
-            let patch = patch?;
-            config = patch.replacing().unwrap_or(patch).apply(&config).ok()?;
+            config = patch?.apply(&config).ok()?;
         }
         Some(config)
     }
-}
-
-/// Whether talosctl may drop the installation disk when it applies this patch. A false positive is
-/// harmless: it only makes the first patch longer than necessary.
-fn may_drop_disk(patch: &TalosConfigPatch) -> bool {
-    patch.spec.patch.contains(INSTALL)
 }

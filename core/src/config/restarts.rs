@@ -2,7 +2,9 @@
 //! check would report them. Ichor restarts no Pod itself.
 
 use super::lookup::{MAIN, NONE, find};
+use crate::common::version::Feature;
 use ichor_crds::{Acceptance, RiskyChange};
+use ichor_machineconfig::talos::kinds::{self, Restarts};
 use ichor_machineconfig::{Config, Difference, Part};
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -10,24 +12,12 @@ use std::net::IpAddr;
 
 const API_SERVER_WARNING: &str = "the only API server restarts with this change, so the Kubernetes API is down for about a minute";
 
-/// The path prefixes of the API server's settings. Its CAs are not listed, because they change only
-/// in a rotation.
-pub(super) const API_SERVER_PATHS: [&str; 10] = [
+/// The fields of the main document that restart the API server. Its CAs are not listed, because they
+/// change only in a rotation.
+const API_SERVER_FIELDS: [&str; 2] = [
     "cluster.apiServer",
     "cluster.controlPlane.localAPIServerPort",
-    "KubeAPIServerConfig",
-    "KubeAdmissionControlConfig",
-    "KubeAuditPolicyConfig",
-    "KubeAuthenticationConfig",
-    "KubeAuthenticationWebhookConfig",
-    "KubeAuthorizerConfig",
-    "KubeEtcdEncryptionConfig",
-    "KubeServiceAccountConfig",
 ];
-
-/// The path prefixes of the scheduler's settings. Their version is part of an annotation of the API
-/// server's Pod (`k8s/render_config_static_pods.go`), so that Pod restarts with them.
-const SCHEDULER_PATHS: [&str; 2] = ["cluster.scheduler", "KubeSchedulerConfig"];
 
 /// Returns the acceptance for a change that takes a resolver away from CoreDNS: that of the host, or
 /// else a name server [accept-risky-changes]. A Pod gets the addresses of its resolvers when it
@@ -86,17 +76,29 @@ fn serves_core_dns(config: &Config) -> bool {
 }
 
 /// Returns a warning if these differences on a cluster's only control plane restart its API server.
-pub(crate) fn api_server_warning(differences: &[Difference]) -> Option<&'static str> {
+pub(crate) fn api_server_warning(
+    differences: &[Difference],
+    talos: Option<&str>,
+) -> Option<&'static str> {
+    // Up to Talos 1.13, the version of the scheduler's settings is part of an annotation of the API
+    // server's Pod (`k8s/render_config_static_pods.go`), so that Pod restarts with them.
+    let follows_scheduler = !talos.is_some_and(|version| Feature::SchedulerAlone.is_in(version));
     let restarts = differences.iter().any(|difference| {
-        let path = difference.path.trim_start_matches("document ");
-        is_of_api_server(difference) || SCHEDULER_PATHS.iter().any(|start| path.starts_with(start))
+        is_of_api_server(difference)
+            || (follows_scheduler && difference.path.starts_with("cluster.scheduler"))
     });
     restarts.then_some(API_SERVER_WARNING)
 }
 
 pub(super) fn is_of_api_server(difference: &Difference) -> bool {
-    let path = difference.path.trim_start_matches("document ");
-    API_SERVER_PATHS.iter().any(|start| path.starts_with(start))
+    is_api_server_path(&difference.path)
+}
+
+pub(super) fn is_api_server_path(path: &str) -> bool {
+    kinds::restarts(path, &[Restarts::ApiServer])
+        || API_SERVER_FIELDS
+            .iter()
+            .any(|field| path.starts_with(field))
 }
 
 #[cfg(test)]
@@ -179,12 +181,13 @@ mod tests {
             ("v1.13", field("scheduler"), true),
             ("v1.13", field("controllerManager"), false),
             ("v1.14", document("KubeAPIServerConfig"), true),
-            ("v1.14", document("KubeSchedulerConfig"), true),
+            ("v1.14", document("KubeSchedulerConfig"), false),
             ("v1.14", document("KubeControllerManagerConfig"), false),
         ] {
             let default = sample(contract, true).expect("a sample");
             let differences = Concealed::default().diff(&default, &patched(contract, &text));
-            assert_eq!(api_server_warning(&differences).is_some(), warns, "{text}");
+            let warning = api_server_warning(&differences, Some(&format!("{contract}.0")));
+            assert_eq!(warning.is_some(), warns, "{text}");
         }
     }
 }

@@ -2,17 +2,20 @@
 //! [try-network-changes]. A *part* is a single setting that the change adds, edits or removes.
 
 use super::consequences::{KUBE_PRISM_WARNING, dns_warning, node_warning, old_node, token_warning};
-use super::lookup::{MAIN, NONE, find};
+use super::etcd::{self, EtcdRestart};
+use super::lookup::{MAIN, NONE, find, has_stable_hostname};
 use super::reach::{blocked_pod_network, runs_ichor, subnets_losing_address};
-use super::restarts::{API_SERVER_PATHS, is_of_api_server, lost_resolver};
+use super::restarts::{is_api_server_path, is_of_api_server, lost_resolver};
 use super::subnets::SubnetList;
 use super::untried::Untried;
 use crate::MachineExt as _;
 use crate::common::text::hash;
+use crate::common::version::Feature;
 use crate::last_change::LastChange;
 use ichor_crds::text::bounded;
 use ichor_crds::{Acceptance, NodeAddress, RiskyChange, TalosCluster, TalosMachine, node_name};
 use ichor_machineconfig::network::{self, Link};
+use ichor_machineconfig::talos::kinds;
 use ichor_machineconfig::{Concealed, Config, DIFFERENCES_MAX, Difference, Effect, Issuers, Keys};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -21,34 +24,6 @@ use std::net::IpAddr;
 /// The maximum length that the CRDs allow for the setting and the values of a risky change.
 const TEXT_LENGTH_MAX: usize = 512;
 
-/// The kinds of documents for links, routes and the firewall.
-const NETWORK_KINDS: [&str; 25] = [
-    "BGPInstanceConfig",
-    "BlackholeRouteConfig",
-    "BondConfig",
-    "BridgeConfig",
-    "DHCPv4Config",
-    "DHCPv6Config",
-    "DummyLinkConfig",
-    "EthernetConfig",
-    "HCloudVIPConfig",
-    "KubeSpanConfig",
-    "KubeSpanEndpointsConfig",
-    "Layer2VIPConfig",
-    "LinkAliasConfig",
-    "LinkConfig",
-    "MacVLANConfig",
-    "NetworkDefaultActionConfig",
-    "NetworkLinkIngressConfig",
-    "NetworkRuleConfig",
-    "RoutingRuleConfig",
-    "SideroLinkConfig",
-    "VLANConfig",
-    "VRFConfig",
-    "VXLANConfig",
-    "VethConfig",
-    "WireguardConfig",
-];
 /// The fields of the main document for links and routes.
 const NETWORK_FIELDS: [&str; 2] = ["machine.network.interfaces", "machine.network.kubespan"];
 
@@ -73,6 +48,8 @@ pub struct Risks {
     pub untried_with_api_server: Option<Untried>,
     /// The changes of the API server's settings.
     pub api_server: Vec<RiskyChange>,
+    /// Why Talos restarts etcd with the change, if it does so without a reboot.
+    pub etcd_restart: Option<EtcdRestart>,
     /// The settings that Ichor does not know, and that the change sets or removes.
     pub unknown: Vec<RiskyChange>,
     /// The new address of the machine, if the change removes the address that Ichor dials.
@@ -170,6 +147,12 @@ impl Risks {
             .iter()
             .filter(|difference| !is_of_api_server(difference));
         Self {
+            etcd_restart: (machine.is_control_plane()
+                && machine
+                    .talos_version()
+                    .is_some_and(|version| Feature::EtcdControllers.is_in(version)))
+            .then(|| etcd::restart(current, rendered))
+            .flatten(),
             guarded: always_to_accept,
             subnets,
             resolver,
@@ -361,11 +344,7 @@ fn api_server_changes(differences: &[Difference]) -> Vec<RiskyChange> {
 
 /// Whether the path of a part belongs to the settings of the network or of the API server.
 pub(crate) fn is_of_network_or_api_server(path: &str) -> bool {
-    NETWORK_KINDS
-        .iter()
-        .chain(&NETWORK_FIELDS)
-        .chain(&API_SERVER_PATHS)
-        .any(|start| path.starts_with(start))
+    is_network_path(path) || is_api_server_path(path)
 }
 
 /// Returns the changes of the network and of the API server with their full values, as input for a
@@ -378,7 +357,7 @@ fn exact_changes(current: &Config, rendered: &Config, concealed: &Concealed) -> 
             current: None,
             rendered: Some(concealed.mask(Acceptance::WITHOUT_TRY, &rendered.to_yaml())),
             effect: Effect::Reboot,
-            is_live_since_1_14: false,
+            live_since: None,
             note: None,
         }];
     }
@@ -387,13 +366,13 @@ fn exact_changes(current: &Config, rendered: &Config, concealed: &Concealed) -> 
 }
 
 fn is_of_network(difference: &Difference) -> bool {
-    is_network_path(difference.path.trim_start_matches("document "))
+    is_network_path(&difference.path)
 }
 
 /// Whether a path belongs to the settings of links, routes or the firewall.
 pub(crate) fn is_network_path(path: &str) -> bool {
-    let kind = path.split([' ', ':']).next().unwrap_or_default();
-    NETWORK_KINDS.contains(&kind) || NETWORK_FIELDS.iter().any(|field| path.starts_with(field))
+    kinds::of_path(path).is_some_and(|row| row.network.always_cuts_off())
+        || NETWORK_FIELDS.iter().any(|field| path.starts_with(field))
 }
 
 /// Returns a hash of the links, routes and firewall in a configuration.
@@ -405,7 +384,9 @@ fn network_hash(config: &Config) -> String {
     let documents = config
         .documents()
         .iter()
-        .filter(|document| NETWORK_KINDS.contains(&document.kind()))
+        .filter(|document| {
+            kinds::of(document.kind()).is_some_and(|row| row.network.always_cuts_off())
+        })
         .map(ichor_machineconfig::Document::value);
     // Sort the texts, so that the order of the documents does not change the hash.
     let texts: BTreeSet<String> = fields.chain(documents).map(Value::to_string).collect();
@@ -571,8 +552,7 @@ fn describe_node_name(config: &Config) -> String {
     let is_set = |kind, pointer| find(config, kind, pointer).is_some_and(|value| *value == true);
     let uses_fqdn = is_set(MAIN, "/machine/kubelet/registerWithFQDN")
         || is_set("KubeNodeConfig", "/registerWithFQDN");
-    let is_stable = is_set(MAIN, "/machine/features/stableHostname")
-        || find(config, "HostnameConfig", "/auto").is_some_and(|auto| *auto == "stable");
+    let is_stable = has_stable_hostname(config);
     match network::hostname(config) {
         Some(hostname) if uses_fqdn => hostname.to_ascii_lowercase(),
         Some(hostname) => node_name(hostname).unwrap_or_default(),

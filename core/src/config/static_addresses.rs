@@ -3,22 +3,11 @@
 
 use super::links::{Network, may_exist};
 use super::lookup::{MAIN, find};
+use ichor_machineconfig::talos::kinds;
 use ichor_machineconfig::{Config, Document, network};
 use serde_json::Value;
 use std::net::IpAddr;
 
-/// The kinds of documents that create a link.
-const VIRTUAL_KINDS: [&str; 9] = [
-    "BondConfig",
-    "BridgeConfig",
-    "DummyLinkConfig",
-    "MacVLANConfig",
-    "VLANConfig",
-    "VRFConfig",
-    "VXLANConfig",
-    "VethConfig",
-    "WireguardConfig",
-];
 /// The fields with which an interface of the main document creates a link.
 const VIRTUAL_FIELDS: [&str; 4] = ["bond", "bridge", "dummy", "wireguard"];
 
@@ -137,7 +126,7 @@ fn virtual_links(config: &Config) -> Vec<VirtualLink> {
         });
     };
     for document in config.documents() {
-        if VIRTUAL_KINDS.contains(&document.kind()) {
+        if kinds::has_network(document.kind(), &[kinds::Network::CreatesLink]) {
             let value = document.value();
             add(document.name(), value["parent"].as_str(), value);
             add(value["peer"]["name"].as_str(), None, value);

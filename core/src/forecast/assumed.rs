@@ -6,12 +6,13 @@ use crate::MachineExt as _;
 use crate::cluster::vip;
 use crate::config::image::{EMPTY_SCHEMATIC, Installer, Origin, Source, update_record};
 use crate::config::install_settings::InstallSettings;
+use crate::config::patch_text::contract_of;
 use crate::git::pruned;
 use crate::talos::membership::node_of;
 use ichor_crds::conditions::{NEEDS_REBOOT, READY, machine::CONVERGED};
 use ichor_crds::{
-    BootImage, EndpointVip, TalosCluster, TalosClusterSpec, TalosMachine, TalosMachineStatus,
-    condition,
+    BootImage, EndpointVip, SettingsRecord, TalosCluster, TalosClusterSpec, TalosMachine,
+    TalosMachineStatus, condition,
 };
 use ichor_machineconfig::{Secrets, network};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -23,11 +24,21 @@ const ANY_TIME: Timestamp = Timestamp::UNIX_EPOCH;
 
 /// Returns the status that the machine would have if it were healthy and up to date.
 ///
-/// If the machine has a stored status, its versions, image, address and `NeedsReboot` condition are
+/// If the machine has a stored status, its versions, image, address, settings and `NeedsReboot` condition are
 /// kept.
 pub fn running_status(machine: &TalosMachine, cluster: &TalosClusterSpec) -> TalosMachineStatus {
     let stored = machine.status.clone().unwrap_or_default();
+    // Without a record, the settings that Ichor has learned would count as kept [corrections-wait].
+    let settings = if stored.applied_at.is_some() || stored.matched_at.is_some() {
+        stored.settings
+    } else {
+        Some(Box::new(SettingsRecord {
+            contract: Some(contract_of(cluster).to_owned()),
+            ..SettingsRecord::default()
+        }))
+    };
     let mut status = TalosMachineStatus {
+        settings,
         node_name: node_of(machine).or_else(|| machine.metadata.name.clone()),
         stage: Some("running".to_owned()),
         applied_hash: Some(String::new()),

@@ -9,7 +9,7 @@ use crate::config::tested::TestedPatches;
 use crate::config::untried::ADVICE;
 use crate::git::pruned::Count;
 use crate::machines::{
-    Facts, Hold, Reading, Running, Stored, expected, is_rolling, risks_only_kubelet,
+    Facts, Hold, Reading, Running, Stored, adapt_effects, expected, is_rolling, risks_only_kubelet,
 };
 use crate::operations::steps::window::recurrence;
 use crate::talos::membership::has_joined;
@@ -22,6 +22,15 @@ const UNKNOWN_INSTALL_DISK: &str = "whether the installation disk is exactly the
     settings wait until you revert the disk or wipe the machine";
 const UNTRIED_KUBELET_WARNING: &str = "Talos cannot try the kubelet's settings on the only control plane together with a change that needs a reboot, so it \
     would not undo a mistake. Make two commits, and merge the second when the machine runs the first";
+
+const ETCD_WARNING: &str = "etcd restarts with this change, on one control plane at a time";
+
+const ONLY_ETCD_WARNING: &str = "the only member of etcd restarts with this change, so the Kubernetes API is down for some seconds";
+
+const TWO_MEMBERS_WARNING: &str =
+    "etcd has two members, so it has no quorum while one of them restarts for this change";
+
+const TPM_WARNING: &str = "a volume gets a TPM key, which only a boot can test. From Talos v1.14.9, that boot starts no Pods until the volume has opened";
 
 /// Runs the controller's rules for a cluster, assuming that all its machines are healthy.
 pub struct Predictor {
@@ -100,6 +109,13 @@ impl Predictor {
         edit: &Edit<'_>,
         mut update: Update,
     ) {
+        let running = Running {
+            boot_id: Some(String::new()),
+            talos_version: machine.talos_version().map(str::to_owned),
+            ..Running::default()
+        };
+        let mut facts = self.facts(machine, Reading::Running(Box::new(running)));
+        adapt_effects(&facts, &mut update);
         let differences = update.differences.clone();
         let [_, after] = edit.objects;
         let accepted = &after.cluster.spec.accept;
@@ -109,18 +125,17 @@ impl Predictor {
         }
         change.warnings.extend_from_slice(&update.risks.warnings);
         if machine.is_control_plane() && self.control_planes.len() == 1 {
-            let restart = restarts::api_server_warning(&differences);
+            let restart = restarts::api_server_warning(&differences, machine.talos_version());
             change.warnings.extend(restart.map(str::to_owned));
         }
         change
             .warnings
+            .extend(self.restart_warnings(&update).map(str::to_owned));
+        // The timing says that such settings wait for the upgrade, which needs no person.
+        update.missing_release = None;
+        change
+            .warnings
             .extend(timing::notes(Topic::Disk, edit.objects, &differences));
-        let running = Running {
-            boot_id: Some(String::new()),
-            talos_version: machine.talos_version().map(str::to_owned),
-            ..Running::default()
-        };
-        let mut facts = self.facts(machine, Reading::Running(Box::new(running)));
         // The predictor's cluster lacks the entries that the commit adds to `spec.accept`, so that
         // the rules ask for them. A setting that cannot use try mode may also be accepted by an
         // entry of its own. The rules honour such entries but never ask for them, so they are put
@@ -184,6 +199,22 @@ impl Predictor {
             change.reboot
         };
         change.timing = self.timing_notes(&change.upgrades, delivery, edit, &differences);
+    }
+
+    /// Warns if an update restarts etcd, or makes each boot wait for a new volume.
+    fn restart_warnings(&self, update: &Update) -> impl Iterator<Item = &'static str> {
+        let is_live = effect(&update.differences) == Effect::Immediate;
+        let of_etcd = update
+            .risks
+            .etcd_restart
+            .and(match self.control_planes.len() {
+                2 => Some(TWO_MEMBERS_WARNING),
+                _ if !is_live => None,
+                1 => Some(ONLY_ETCD_WARNING),
+                _ => Some(ETCD_WARNING),
+            });
+        let of_tpm = (!is_live && !update.new_tpm_volumes.is_empty()).then_some(TPM_WARNING);
+        of_etcd.into_iter().chain(of_tpm)
     }
 
     /// Returns the notes that say when the changed settings take effect.

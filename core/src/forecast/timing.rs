@@ -4,7 +4,6 @@
 use super::Upgrade;
 use crate::cluster::skew::Product;
 use crate::common::text::listed;
-use crate::common::version::Minor;
 use crate::config::assessment::{is_ephemeral, is_volume_size};
 use crate::config::configuration::Objects;
 use crate::config::sections;
@@ -165,8 +164,8 @@ pub(super) enum Delivery {
     Held,
 }
 
-/// Explains whether the settings or the upgrades of a commit take effect first. Usually neither
-/// waits for the other. The exception is a configuration that only the new Talos accepts.
+/// Explains whether the settings or the upgrades of a commit take effect first. The settings come
+/// first, unless only the new Talos accepts them.
 pub(super) fn order_note(
     upgrades: &[Upgrade],
     delivery: Delivery,
@@ -181,13 +180,11 @@ pub(super) fn order_note(
             .iter()
             .find(|upgrade| upgrade.product == product.name())
     };
-    let required_release = |config: &Config| {
-        let (minor, _) = config.newer_settings().into_iter().max()?;
-        Minor::of_release(&format!("v1.{minor}"))
-    };
+    let required_release = |config: &Config| Some(config.newer_settings().into_iter().max()?.0);
     if let Some(talos) = upgrade_of(Product::Talos)
         && let Some(release) = required_release(next)
-        && Some(release) > Minor::of(&talos.old).max(required_release(current))
+        && release.is_reached_by(&talos.old) != Some(true)
+        && Some(release) > required_release(current)
     {
         return Some(format!(
             "the settings arrive only after the upgrade to Talos {release}, because {} rejects the configuration",

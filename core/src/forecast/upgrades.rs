@@ -47,17 +47,20 @@ impl<'a> Upgrades<'a> {
         let has_other_image = Source::of(&old_machine.spec, old) != Source::of(&machine.spec, new);
         if has_other_image || old.talos_version != new.talos_version {
             let mut upgrade = self.upgrade(Product::Talos, machine, &new.talos_version);
-            if let Some(release) = breaking::new_release(machine, &new.talos_version) {
-                upgrade.notes = Some(breaking::release_notes(release));
-                if self.new.is_managed() && breaking::has_known_breakage(release) {
-                    match self.new_side.objects(machine).render(None, secrets) {
-                        Ok(config) => upgrade
-                            .warnings
-                            .extend(breaking::warnings(release, &config)),
-                        Err(_) => change
-                            .unknown
-                            .push("which settings the new Talos breaks".to_owned()),
+            let step = breaking::Step::of(machine, &new.talos_version);
+            upgrade.notes = step.new_release().map(breaking::release_notes);
+            if self.new.is_managed() && step.has_known_breakage() {
+                match self.new_side.objects(machine).render(None, secrets) {
+                    Ok(config) => {
+                        upgrade.warnings.extend(step.warnings(&config));
+                        let obstacles = breaking::obstacles(&config, machine.is_control_plane());
+                        if obstacles.iter().any(|obstacle| step.meets(obstacle)) {
+                            change.waits.push("the upgrade waits until you correct the settings that would stop it".to_owned());
+                        }
                     }
+                    Err(_) => change
+                        .unknown
+                        .push("which settings the new Talos breaks".to_owned()),
                 }
             }
             let needs_upgrade = !policy::has_talos(self.new, machine, &new.talos_version);

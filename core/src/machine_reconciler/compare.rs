@@ -12,9 +12,9 @@ use crate::config::configuration::hash;
 use crate::earlier::change::parts_of_inherited_id;
 use crate::last_change::{LastChange, is_trying};
 use crate::machines::{
-    Comparison, Facts, Rank, Reading, Upkeep, converged, earlier_dry_run, holds_endpoint,
-    may_be_in_foreign_try, may_miss_try, needs_addresses, needs_dry_run, needs_staged,
-    needs_subnet_check, reboot_since, responds_unhealthy,
+    Comparison, Facts, Rank, Reading, Upkeep, adapt_effects, converged, earlier_dry_run,
+    holds_endpoint, may_be_in_foreign_try, may_miss_try, needs_addresses, needs_dry_run,
+    needs_staged, needs_subnet_check, reboot_since, responds_unhealthy,
 };
 use crate::talos::calls::Cause;
 use ichor_crds::TalosMachine;
@@ -31,13 +31,16 @@ pub async fn add_upkeep<R: Reader>(
 ) -> Result<(), Unread> {
     let objects_in_statuses = process.objects_state(cluster);
     let state = comparison_state(facts, &objects_in_statuses);
-    let compared = match remembered_comparison(process, facts, &state) {
+    let mut compared = match remembered_comparison(process, facts, &state) {
         Some(comparison) => Compared {
             comparison,
             objects: None,
         },
         None => process.compare(cluster, facts, connection).await?,
     };
+    if let Comparison::Update(update) = &mut compared.comparison {
+        adapt_effects(facts, update);
+    }
     let objects = compared
         .objects
         .unwrap_or_else(|| objects_in_statuses.clone());

@@ -13,9 +13,10 @@ use crate::last_change::{Content, ServerKind, is_trying, unproven_content};
 use crate::machines::{
     Connection, Facts, Fetched, FirstRender, Reading, Servers, add_defects, add_restarting_kubelet,
     has_unready_volumes, lacks_configuration, may_have_moved, needs_comparison,
-    needs_controller_log, needs_evidence, needs_failed_patches, needs_kubelet_exits, needs_links,
-    needs_node, needs_render, needs_server_baseline, needs_server_check, needs_servers,
-    needs_subnets, needs_volumes, responds_unhealthy, tried_address,
+    needs_controller_log, needs_etcd_members, needs_evidence, needs_failed_patches,
+    needs_kubelet_exits, needs_links, needs_node, needs_render, needs_server_baseline,
+    needs_server_check, needs_servers, needs_subnets, needs_volumes, responds_unhealthy,
+    tried_address,
 };
 use ichor_crds::TalosMachine;
 use std::time::Duration;
@@ -222,6 +223,10 @@ async fn add_change_checks<R: Reader>(
         {
             servers::add_check(process, facts, running, kind).await;
         }
+    }
+    if needs_etcd_members(facts, process.settings()) {
+        let members = process.etcd_members(cluster, running).await;
+        facts.checks.etcd_members = Fetched::from_attempt(members.ok());
     }
     if needs_links(facts) {
         facts.checks.links = Fetched::from_attempt(process.links(running).await.ok().flatten());

@@ -3,6 +3,7 @@
 
 use super::process::Process;
 use crate::Parsed;
+use crate::cluster::etcd::Etcd;
 use crate::config::configuration::Rendered;
 use crate::config::links::{Links, Network};
 use crate::last_change::Content;
@@ -89,6 +90,13 @@ pub trait Reader: Process {
 
     /// Reads the declared volumes of a machine.
     async fn volumes(&self, connection: &Self::Running) -> Volumes;
+
+    /// Asks the machine and the other control planes about the members of etcd.
+    async fn etcd_members(
+        &self,
+        cluster: &Self::Cluster,
+        connection: &Self::Running,
+    ) -> Result<Etcd, Unread>;
 
     /// Reads when the kubelet has exited since its service was last started, the oldest first.
     async fn kubelet_exits(&self, connection: &Self::Running) -> Result<Vec<Timestamp>, Unread>;

@@ -84,9 +84,10 @@ pub use status::{first_status, notices};
 pub(crate) use upkeep::expected;
 pub use upkeep::{ApplyPlan, may_uncordon, node_settings, report_node_failure};
 pub(crate) use upkeep::{
-    ConfirmPlan, Intent, Rank, Rollout, Turn, WithdrawalPlan, converged, earlier_dry_run,
-    holds_endpoint, is_held_by_gate, may_be_in_foreign_try, needs_addresses, needs_comparison,
-    needs_dry_run, needs_staged, report_operation, report_refusal, report_turn, report_wait,
+    ConfirmPlan, Intent, Rank, Rollout, Turn, WithdrawalPlan, adapt_effects, converged,
+    earlier_dry_run, holds_endpoint, is_held_by_gate, may_be_in_foreign_try, needs_addresses,
+    needs_comparison, needs_dry_run, needs_etcd_members, needs_staged, report_operation,
+    report_refusal, report_turn, report_wait,
 };
 
 use change::claims::ClaimLimits;

@@ -14,7 +14,7 @@ use crate::machines::facts::Trial;
 use crate::machines::facts::identity::{compare, describe_new_hardware, has_new_uuid};
 use crate::machines::facts::{Facts, Reading, Stored, configures_machines};
 use crate::machines::health::readiness::polling_interval;
-use crate::machines::health::{member, readiness};
+use crate::machines::health::{member, readiness, volumes};
 use crate::machines::hold::{Hold, approve};
 use crate::machines::joining::hardware;
 use crate::machines::joining::installation;
@@ -84,10 +84,12 @@ pub(super) fn outage(facts: &Facts, settings: &Settings) -> Option<Hold> {
         return Some(hold);
     }
     let of_etcd = etcd(facts, settings);
-    let advice = of_etcd
-        .as_ref()
-        .filter(|hold| hold.reason == reason::NOT_RUNNING)
-        .and_then(|_| member::repair_advice(facts, settings));
+    let advice = volumes::boot_blocker(facts).or_else(|| {
+        of_etcd
+            .as_ref()
+            .filter(|hold| hold.reason == reason::NOT_RUNNING)
+            .and_then(|_| member::repair_advice(facts, settings))
+    });
     let hold = of_etcd.or_else(|| stage(facts, settings));
     let hold = hold.or_else(|| control_plane(facts, settings))?;
     let mut message = seen.health.with_unmet(&hold.message);
@@ -456,7 +458,7 @@ fn etcd(facts: &Facts, settings: &Settings) -> Option<Hold> {
             let cluster = facts.cluster.as_ref().ok()?;
             with_dead_members(bootstrap::wait(facts, cluster, settings)?, facts, cluster)
         }
-        Etcd::Unhealthy => control_plane(facts, settings)?,
+        Etcd::Stopped | Etcd::Unhealthy => control_plane(facts, settings)?,
     };
     Some(hold)
 }

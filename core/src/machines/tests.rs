@@ -10,6 +10,8 @@ mod commits;
 mod defects;
 mod delivery;
 mod earlier;
+mod effects;
+
 mod gate;
 mod health;
 mod history;
@@ -17,6 +19,7 @@ mod inside;
 mod installations;
 mod joining;
 mod kubelets;
+mod learned;
 mod meaning;
 mod messages;
 mod newer;

@@ -1,13 +1,14 @@
-//! Computes the settings that Talos 1.14 reads from a configuration in the old or the new format.
+//! Computes the settings that Talos reads from a configuration in the old or the new format.
 //!
 //! Settings are always named as in the new format, so that the two formats can be compared.
 
 use super::table::{
     ADMISSION, API_ACCESS, API_SERVER, AUDIT, AUTHENTICATION, AUTHORIZER, CLUSTER, CONTROL_PLANE,
-    DISCOVERY, DNS, FLANNEL, Fate, HOSTNAME, INSTALL, KUBELET, MAIN, MANAGER, NETWORK, NODE, PRISM,
-    PROXY, RESOLVER, SCHEDULER, TABLE, default_value, is_for_control_planes, is_new_kind,
-    kind_and_name,
+    DISCOVERY, DNS, ETCD, ETCD_TABLE, FLANNEL, Fate, HOSTNAME, INSTALL, KUBELET, MAIN, MANAGER,
+    NETWORK, NODE, PRISM, PROXY, RESOLVER, SCHEDULER, SECCOMP, TABLE, default_value,
+    is_for_control_planes, is_new_kind, kind_and_name,
 };
+use super::table::{CONTAINER, CONTAINER_FIELDS, MOUNT_FIELD};
 use crate::common::text::host_of;
 use ichor_crds::Install;
 use ichor_machineconfig::{Config, disk_expression};
@@ -62,6 +63,8 @@ pub(super) fn settings(config: &Config) -> Settings {
     converter.convert_pod_network();
     converter.convert_installation();
     converter.convert_identity();
+    converter.convert_seccomp_profiles();
+    converter.convert_containers();
     let switched_off = converter.convert_switches();
     converter.fill_old_defaults();
     converter.move_fields_by_table();
@@ -290,11 +293,51 @@ impl Converter {
         *self.field_mut("KubeEtcdEncryptionConfig", "names") = names.into();
         let secret_documents = [
             "DiscoveryIdentityConfig",
+            "EtcdCAConfig",
             "KubeAPIServerCAConfig",
             "KubeAggregatorCAConfig",
         ];
         self.documents
             .retain(|id, _| !secret_documents.contains(&id.as_str()));
+    }
+
+    fn convert_seccomp_profiles(&mut self) {
+        for mut profile in list_items(remove_at(&mut self.main, "machine.seccompProfiles")) {
+            let document = format!("{SECCOMP} {}", profile["name"].as_str().unwrap_or_default());
+            *self.field_mut(&document, "profile") = profile["value"].take();
+        }
+    }
+
+    /// Gives the fields of containers their new names.
+    fn convert_containers(&mut self) {
+        let ids: Vec<String> = self
+            .documents
+            .keys()
+            .filter(|id| kind_and_name(id).0 == CONTAINER)
+            .cloned()
+            .collect();
+        for id in ids {
+            for (from, to) in CONTAINER_FIELDS {
+                if let Some(value) = self
+                    .documents
+                    .get_mut(&id)
+                    .and_then(|document| remove_at(document, from))
+                {
+                    self.set_if_absent(&id, to, value);
+                }
+            }
+            let (old, new) = MOUNT_FIELD;
+            for mount in self
+                .field_mut(&id, "mounts")
+                .as_array_mut()
+                .into_iter()
+                .flatten()
+            {
+                if let Some(volume) = remove_at(mount, old) {
+                    mount[new] = volume;
+                }
+            }
+        }
     }
 
     /// Creates the documents of the features that the old format switches on. Returns the documents
@@ -345,9 +388,9 @@ impl Converter {
         }
     }
 
-    /// Moves the remaining old fields to the documents that [`TABLE`] names.
+    /// Moves the remaining old fields to the documents that the tables name.
     fn move_fields_by_table(&mut self) {
-        for (path, fate) in TABLE {
+        for (path, fate) in TABLE.iter().chain(ETCD_TABLE) {
             let (document, to) = match *fate {
                 Fate::Moves(document, to) => (document, to),
                 Fate::Inverts(document) => (document, "enabled"),
@@ -368,7 +411,9 @@ impl Converter {
                 }
                 _ => continue,
             };
-            let Some(value) = remove_at(&mut self.main, path) else {
+            // In the main document, an empty list is never a setting.
+            let Some(value) = remove_at(&mut self.main, path).filter(|value| *value != json!([]))
+            else {
                 continue;
             };
             *self.field_mut(document, to) = match fate {
@@ -428,7 +473,7 @@ impl Converter {
 /// only replace a section of the main document.
 fn matters_if_empty(id: &str) -> bool {
     let (kind, name) = kind_and_name(id);
-    let replaces_section = is_new_kind(kind) || [RESOLVER, HOSTNAME].contains(&kind);
+    let replaces_section = is_new_kind(kind) || [ETCD, RESOLVER, HOSTNAME].contains(&kind);
     let switches_feature_on = [API_ACCESS, FLANNEL, PRISM].contains(&kind);
     !replaces_section || name.is_some() || switches_feature_on
 }
@@ -464,7 +509,9 @@ fn flatten(path: &str, value: Value, settings: &mut Settings) {
             }
         }
         Value::Null => {}
-        Value::Array(items) if items.is_empty() => {}
+        // Talos treats these as missing. An empty list of search domains switches off those from DHCP.
+        Value::Array(items) if items.is_empty() && !path.ends_with("searchDomains.domains") => {}
+        Value::String(text) if text == "0s" && path.ends_with("interval") => {}
         value => {
             settings.insert(path.to_owned(), value);
         }

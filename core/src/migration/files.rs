@@ -7,10 +7,9 @@ use super::objects::{Objects, require_version};
 use super::outline::{Block, Entry, documents, split_marker};
 use super::plan::{Options, Origin, Plan, Subject, plan};
 use super::report::Report;
-use super::table::{CONTRACT, INSTALL};
 use ichor_crds::TalosConfigPatch;
 use ichor_machineconfig::Patch;
-use kube::ResourceExt as _;
+use kube::ResourceExt;
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 
@@ -50,14 +49,14 @@ pub fn plan_files(files: &[File], options: &Options, report: &mut Report) -> Vec
 
 /// Whether a text has a TalosConfigPatch that does not name the new contract. It only counts field
 /// names, so it also works on templates and encrypted files, which cannot be parsed.
-pub fn has_old_patch(text: &str) -> bool {
+pub fn has_old_patch(text: &str, contract: &str) -> bool {
     documents(text).iter().any(|document| {
         let lines = document.lines().filter_map(|line| line.split('#').next());
         let compact = lines.collect::<String>().replace([' ', '"', '\''], "");
         let count = |field: &str| compact.matches(field).count();
         // A List may hold several patches, and other kinds that also have a `clusterRef`.
         let patches = count("clusterRef:").min(count("patch:") + count("secretRef:"));
-        patches > count(&format!("contract:{CONTRACT}"))
+        patches > count(&format!("contract:{contract}"))
     })
 }
 
@@ -191,10 +190,26 @@ fn plan_plain(
     let mut new = Vec::new();
     let mut changed = Vec::new();
     let mut control_plane_files: Vec<PathBuf> = Vec::new();
+    // topf applies the files of a folder in the order of their names, and the new ones must be first.
+    let folder = files[first].path.parent();
+    let last_added = added
+        .iter()
+        .map(ResourceExt::name_any)
+        .max()
+        .unwrap_or_default();
+    let is_preceded = plain_indices
+        .iter()
+        .map(|&index| &files[index].path)
+        .any(|path| path.parent() == folder && path.file_name() < Some(last_added.as_ref()));
     for patch in added {
-        let name = format!("{}.yaml", patch.name_any());
-        if files.iter().all(|file| !file.path.ends_with(&name)) {
+        let usual = format!("{}.yaml", patch.name_any());
+        let earlier = usual.replacen("00-", "0-", 1);
+        if files
+            .iter()
+            .all(|file| !file.path.ends_with(&usual) && !file.path.ends_with(&earlier))
+        {
             require_version(&patch, options, report);
+            let name = if is_preceded { earlier } else { usual };
             let path = files[first].path.with_file_name(name);
             let text = patch.spec.patch;
             new.push((first, File { path, text }));
@@ -203,14 +218,6 @@ fn plan_plain(
     for change in changes {
         let index = plain_indices[change.index];
         let path = files[index].path.clone();
-        // Talos's patcher copies the disk expression from a patch even if the patch has none, and
-        // so erases an earlier expression.
-        if change.text.contains(INSTALL) && !change.text.contains("diskSelector:") {
-            report.note(format!(
-                "with {}, talosctl forgets the disk to install on; add provisioning.diskSelector.match to its {INSTALL}, or give a patch with the disk after it",
-                path.display()
-            ));
-        }
         if let Some(text) = change.for_control_planes {
             let path = control_plane_path(&path);
             new.push((index, File { path, text }));
@@ -225,7 +232,7 @@ fn plan_plain(
         report.add_diff(&file.path.display().to_string(), " (new)", "", &file.text);
     }
     if !new.is_empty() {
-        report.note("give the new files to talosctl, too: those with 00- before all others, and those with -controlplane to control planes only".to_owned());
+        report.note("give the new files to talosctl, too: those that begin with 0 before all others, and those with -controlplane to control planes only".to_owned());
     }
     let paths = new.iter().map(|(_, file)| file.path.clone());
     control_plane_files

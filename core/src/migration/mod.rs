@@ -1,16 +1,18 @@
-//! Migrates patches to the format of contract v1.14, and proves that each machine keeps its
+//! Migrates patches to a newer contract, and proves that each machine keeps its
 //! settings [migrate-with-proof].
 //!
 //! The old format has most settings in one main document. The new format has a separate document
 //! for each topic. `table` says what becomes of each old field, and `rewrite` moves the field's
-//! lines. `scenes` decides which machines need the new lines, and `proof` compares the settings
+//! lines. `exact` adds what the merges of contract v1.15 need. `scenes` decides which machines need the new lines, and `proof` compares the settings
 //! before and after.
 //!
 //! [`plan()`] migrates the patches of one cluster. [`plan_files`] migrates files, which hold either
 //! Ichor's objects or plain Talos patches for talosctl.
 
 mod command_line;
+mod edit;
 mod effective;
+mod exact;
 mod files;
 mod generated;
 mod manifest;
@@ -38,4 +40,4 @@ pub use manifest::File;
 pub use plan::{Options, Origin, Subject, plan};
 pub use report::Report;
 pub use saved::Saved;
-pub use table::{CONTRACT, PARTS};
+pub use table::{PARTS, TARGETS};

@@ -1,8 +1,8 @@
 //! Writes the notes about the general effects of a migration: new features, reboots and restarts.
 
-use super::generated::{self, KEEP_NAME_PART};
+use super::generated::{KEEP_NAME_PART, Switches};
 use super::report::Report;
-use super::table::{CONTRACT, Part};
+use super::table::Part;
 use crate::common::text::{listed, namespace_flag};
 use ichor_crds::{TalosCluster, TalosConfigPatch};
 use ichor_machineconfig::Effect;
@@ -10,15 +10,20 @@ use kube::ResourceExt;
 use std::collections::BTreeSet;
 
 /// Notes which features the new contract switches on, and which `added` patches keep them off.
-pub(super) fn report_new_features(added: &[TalosConfigPatch], keep: &[&Part], report: &mut Report) {
+pub(super) fn report_new_features(
+    added: &[TalosConfigPatch],
+    keep: &[&Part],
+    (contract, switches): (&str, &Switches),
+    report: &mut Report,
+) {
     let keeping_patches: Vec<_> = added
         .iter()
         .map(ResourceExt::name_any)
         .filter(|name| name.contains(KEEP_NAME_PART))
         .collect();
     if !keeping_patches.is_empty() {
-        let features = generated::new_features(keep).join("; ");
-        report.note(format!("contract {CONTRACT} switches on: {features}"));
+        let features = switches.new_features().join("; ");
+        report.note(format!("contract {contract} switches on: {features}"));
         report.note(format!(
             "these stay off; to get them, remove their documents from {} later",
             listed(&keeping_patches)
@@ -31,7 +36,10 @@ pub(super) fn report_new_features(added: &[TalosConfigPatch], keep: &[&Part], re
         ),
         ("proxy", "kube-proxy reads its settings from a file"),
     ] {
-        if !keeping_patches.is_empty() && keep.iter().all(|kept| kept.name != part) {
+        if switches.splits
+            && !keeping_patches.is_empty()
+            && keep.iter().all(|kept| kept.name != part)
+        {
             report.note(format!("{what}, unless you add --keep-old {part}"));
         }
     }

@@ -5,7 +5,6 @@ use super::outline::{documents, split_marker};
 use super::plan::{Options, Origin, Subject, plan};
 use super::report::Report;
 use super::secrets::{SecretValue, Secrets};
-use super::table::CONTRACT;
 use crate::common::schema::without_empty_metadata;
 use ichor_crds::{GROUP, TalosCluster, TalosConfigPatch, TalosMachine};
 use kube::ResourceExt as _;
@@ -175,7 +174,7 @@ impl Objects {
         // For each patch in a Secret: its label, the value in the Secret, and its new text.
         let mut rewritten = Vec::new();
         for (name, mut cluster) in self.clusters {
-            let texts = cluster.read_secrets(&self.secrets, report);
+            let texts = cluster.read_secrets(&self.secrets, &options.contract, report);
             let new = cluster.plan(&name, options, report, &mut changes);
             rewritten.extend(texts.into_iter().filter_map(|(index, text)| {
                 let (label, _) = &cluster.patches[index];
@@ -252,6 +251,7 @@ impl Cluster {
     fn read_secrets(
         &mut self,
         secrets: &Secrets,
+        contract: &str,
         report: &mut Report,
     ) -> Vec<(usize, SecretValue)> {
         let mut all = Vec::new();
@@ -262,7 +262,7 @@ impl Cluster {
             if let Some(text) = texts.pop_first() {
                 patch.spec.patch = text;
             }
-            if !texts.is_empty() && patch.spec.contract.as_deref() != Some(CONTRACT) {
+            if !texts.is_empty() && patch.spec.contract.as_deref() != Some(contract) {
                 report.refusals.push(format!(
                     "{label}: its Secret occurs twice with different texts; remove the outdated one, or move the files of each overlay by themselves"
                 ));
@@ -281,6 +281,7 @@ impl Cluster {
         report: &mut Report,
         changes: &mut ChangesByDocument,
     ) -> BTreeMap<usize, String> {
+        let contract = options.contract.as_str();
         let mut for_secrets = BTreeMap::new();
         let cluster = self.object.as_ref().map(|(_, cluster)| cluster);
         let cluster_location = self.object.as_ref().map(|(location, _)| location);
@@ -300,7 +301,7 @@ impl Cluster {
             let location = &self.locations[change.index];
             let (_, patch) = &self.patches[change.index];
             let spec = &patch.spec;
-            add_edit(changes, location, "contract", CONTRACT.into());
+            add_edit(changes, location, "contract", contract.into());
             if spec.secret_ref.is_some() {
                 for_secrets.insert(change.index, change.text);
             } else if change.text != spec.patch {
@@ -308,7 +309,7 @@ impl Cluster {
             }
         }
         if let Some(patch_count) = plan.raises_contract {
-            add_edit(changes, first, "versionContract", CONTRACT.into());
+            add_edit(changes, first, "versionContract", contract.into());
             add_edit(changes, first, "contractPatches", patch_count.into());
         }
         let namespace = cluster
@@ -324,7 +325,7 @@ impl Cluster {
                 .push(text);
             if cluster.is_none() {
                 require_version(patch, options, report);
-                report.note(format!("TalosCluster {name} is not in these files; set its spec.versionContract to {CONTRACT} in the same commit"));
+                report.note(format!("TalosCluster {name} is not in these files; set its spec.versionContract to {contract} in the same commit"));
             }
         }
         for_secrets

@@ -283,7 +283,7 @@ pub(super) fn indent_of(line: &str) -> usize {
     line.len() - line.trim_start_matches(' ').len()
 }
 
-fn outdent(text: &str, columns: usize) -> String {
+pub(super) fn outdent(text: &str, columns: usize) -> String {
     text.split_inclusive('\n')
         .map(|line| &line[indent_of(line).min(columns)..])
         .collect()

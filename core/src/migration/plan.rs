@@ -1,25 +1,25 @@
 //! Plans the migration of the patches of one cluster.
 //!
 //! The planner adds patches that keep the old behaviour, and rewrites the existing patches for
-//! contract v1.14. It then proves that every machine keeps its settings, by rendering the machine
+//! the new contract. It then proves that every machine keeps its settings, by rendering the machine
 //! before and after, and reports the result.
 
-use super::generated::{self, KEEP_NAME_PART, OldBehaviour, TARGET_MAX};
+use super::generated::{self, ApiServer, KEEP_NAME_PART, OldBehaviour, Switches, TARGET_MAX};
 use super::proof::{self, Case, Pair, Prover};
 use super::report::Report;
 use super::rewrite::{
     NamedDocument, Rewritten, SINGLE_DELETIONS, Usage, has_new_format, keeps_in_old_format,
     named_documents, rewrite,
 };
-use super::scenes::SceneRenderer;
-use super::table::{CONTRACT, PARTS, Part};
+use super::scenes::{SceneRenderer, Scenes};
+use super::table::{API_SERVER, OLD_CONTRACT, PARTS, Part, SPLIT_CONTRACT, TABLE};
 use super::variables::{self, ParseError, PatchPair, Side};
-use super::{notes, omitted};
+use super::{exact, notes, omitted};
 use crate::MachineExt;
-use crate::common::version::Minor;
+use crate::common::version::{Feature, Minor};
 use crate::config::patch_text::{allowed, concealed, contract_of, is_unread};
 use ichor_crds::{MachineRole, TalosCluster, TalosConfigPatch, TalosMachine};
-use ichor_machineconfig::{Effect, Error, Patch};
+use ichor_machineconfig::{Concealed, Effect, Error, Patch};
 use kube::ResourceExt;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
@@ -30,9 +30,11 @@ const FAILURES_MAX: usize = 20;
 /// The user's choices for a migration.
 #[derive(Clone, Debug)]
 pub struct Options {
+    /// The contract to which the patches are migrated, one of [`TARGETS`](super::TARGETS).
+    pub contract: String,
     /// The contract from which the patches are migrated (`--from`). It is ignored if the
-    /// TalosCluster names an older contract than v1.14 in `spec.versionContract`. The default is
-    /// the contract of the cluster, or v1.13 if the cluster is unknown or already has v1.14.
+    /// TalosCluster names an older contract in `spec.versionContract`. The default is the contract
+    /// of the cluster. If the cluster is unknown or has the new contract, the patches decide.
     pub from: Option<String>,
     /// The parts that stay in the old format.
     pub keep_old: Vec<&'static Part>,
@@ -100,14 +102,28 @@ pub fn plan(subject: &Subject<'_>, options: &Options, report: &mut Report) -> Pl
     else {
         return Plan::default();
     };
+    let contract = options.contract.as_str();
     let current = contract_of(&cluster.spec);
-    let has_new_contract = cluster.spec.version_contract.as_deref() == Some(CONTRACT);
-    let has_old_contract = subject.cluster.is_some() && current != CONTRACT;
+    if subject.cluster.is_some() && Minor::of_release(current) > Minor::of_release(contract) {
+        report.refusals.push(format!(
+            "cluster {} has contract {current}, which is newer than {contract}",
+            subject.name
+        ));
+        return Plan::default();
+    }
+    let has_new_contract = cluster.spec.version_contract.as_deref() == Some(contract);
+    let has_old_contract = subject.cluster.is_some() && current != contract;
     let is_explicit = cluster.spec.version_contract.is_some();
+    // Such patches already merge as in Talos, and a second rewrite for that would add the earlier values
+    // again. Only fields of older formats are left to move.
+    let mut texts = subject.patches.iter().map(|(_, patch)| &patch.spec.patch);
+    let is_repeated = options.from.is_none()
+        && (has_new_contract || (!has_old_contract && texts.any(|text| exact::is_migrated(text))));
     let from = match &options.from {
         Some(from) if !(has_old_contract && is_explicit) => from,
         _ if has_old_contract => current,
-        _ => "v1.13",
+        _ if is_repeated => OLD_CONTRACT,
+        _ => assumed_contract(subject, contract),
     };
     if subject.cluster.is_some() && !is_explicit && options.from.is_none() {
         report.obstacles.push(format!(
@@ -116,13 +132,22 @@ pub fn plan(subject: &Subject<'_>, options: &Options, report: &mut Report) -> Pl
         ));
     }
 
-    let prover = Prover::new(&cluster, from, subject.machines);
+    let prover = Prover::new(
+        &cluster,
+        [from, contract],
+        subject.machines,
+        subject.name.is_empty(),
+    );
+    let keep = kept_parts(subject, options, from);
     let mut planner = Planner {
         subject,
         options,
-        keep: kept_parts(subject, options),
+        switches: switches(subject, [from, contract], &keep),
+        keep,
+        secrets: concealed(subject.patches.iter().map(|(_, patch)| &patch.spec)),
         prover: &prover,
         has_old_contract,
+        is_repeated,
         report,
         refused: BTreeSet::new(),
         pairs: Vec::new(),
@@ -134,7 +159,7 @@ pub fn plan(subject: &Subject<'_>, options: &Options, report: &mut Report) -> Pl
         &added,
         &SceneRenderer::new(subject.patches, subject.machines, &prover, &examples),
     );
-    let is_done = has_new_contract
+    let is_done = (has_new_contract || is_repeated)
         && planner.refused.is_empty()
         && !rewritten_patches.iter().any(RewrittenPatch::is_change);
     if is_done {
@@ -157,27 +182,31 @@ pub fn plan(subject: &Subject<'_>, options: &Options, report: &mut Report) -> Pl
         .map(|(_, patch)| patch.name_any())
         .collect();
     added.retain(|patch| !existing.contains(&patch.name_any()));
-    if has_new_contract && options.from.is_none() {
+    if is_repeated {
         // The machines may already use the features that the new contract switches on, so do not
         // add the patches that switch them off.
         added.retain(|patch| !patch.name_any().contains(KEEP_NAME_PART));
-        planner.report.note(format!(
-            "cluster {} has contract {CONTRACT} already, so nothing is switched off. If its machines still run an older one, add --from",
-            subject.name
-        ));
     }
+    planner.report_assumption(from);
     planner.report_added(&added);
-    notes::report_new_features(&added, &planner.keep, planner.report);
+    notes::report_new_features(
+        &added,
+        &planner.keep,
+        (contract, &planner.switches),
+        planner.report,
+    );
     if !has_new_contract || options.from.is_some() {
         if planner.report.refusals.is_empty() {
             notes::report_reboots(&delayed, planner.report);
         }
-        notes::report_restarts(subject.name, &cluster, &planner.keep, planner.report);
+        if planner.switches.splits {
+            notes::report_restarts(subject.name, &cluster, &planner.keep, planner.report);
+        }
     }
     let named = subject
         .patches
         .iter()
-        .filter(|(_, patch)| patch.spec.contract.as_deref() == Some(CONTRACT));
+        .filter(|(_, patch)| patch.spec.contract.as_deref() == Some(contract));
     let count = named.count() + changes.len() + added.len();
     let raises_contract = (subject.cluster.is_some() && !has_new_contract).then_some(count);
     if raises_contract.is_some() {
@@ -190,8 +219,48 @@ pub fn plan(subject: &Subject<'_>, options: &Options, report: &mut Report) -> Pl
     }
 }
 
+/// Returns the contract for which the patches are probably written, if neither the cluster nor the
+/// user says so.
+fn assumed_contract(subject: &Subject<'_>, contract: &str) -> &'static str {
+    let mut texts = subject.patches.iter().map(|(_, patch)| &patch.spec.patch);
+    if Feature::ExactMerges.is_in_contract(contract) && texts.any(|text| has_new_format(text)) {
+        SPLIT_CONTRACT
+    } else {
+        OLD_CONTRACT
+    }
+}
+
+/// Returns what the way from the first contract to the second switches on.
+fn switches(subject: &Subject<'_>, [from, to]: [&str; 2], keep: &[&Part]) -> Switches {
+    // With a patch that names its contract, an earlier migration has moved the API server.
+    let mut documents = subject
+        .patches
+        .iter()
+        .filter(|(_, patch)| patch.spec.contract.is_none())
+        .flat_map(|(_, patch)| named_documents(&patch.spec.patch));
+    let api_server = if keep.iter().any(|part| part.documents.contains(&API_SERVER)) {
+        ApiServer::Stays
+    } else if subject.cluster.is_some()
+        && documents.any(|document| document.id == API_SERVER && !document.is_deleted)
+    {
+        ApiServer::HasMoved
+    } else {
+        ApiServer::Moves
+    };
+    Switches {
+        splits: !Feature::KubernetesDocuments.is_in_contract(from),
+        reaches_exact: Feature::ExactMerges.is_in_contract(to)
+            && !Feature::ExactMerges.is_in_contract(from),
+        api_server,
+    }
+}
+
 /// Returns the parts that stay in the old format, by request or because a patch already keeps them.
-fn kept_parts(subject: &Subject<'_>, options: &Options) -> Vec<&'static Part> {
+/// Patches that have passed contract v1.14 keep their parts themselves.
+fn kept_parts(subject: &Subject<'_>, options: &Options, from: &str) -> Vec<&'static Part> {
+    if Feature::KubernetesDocuments.is_in_contract(from) {
+        return Vec::new();
+    }
     let is_kept = |part: &&'static Part| {
         let mut texts = subject.patches.iter().map(|(_, patch)| &patch.spec.patch);
         options.keep_old.contains(part) || texts.any(|text| keeps_in_old_format(text, part))
@@ -203,7 +272,7 @@ fn kept_parts(subject: &Subject<'_>, options: &Options) -> Vec<&'static Part> {
 fn example_cluster(options: &Options) -> Option<TalosCluster> {
     let version = options.kubernetes_version.as_deref().unwrap_or("v1.36.0");
     let spec = json!({
-        "endpoint": "https://unknown:6443", "talosVersion": "v1.14.0", "kubernetesVersion": version,
+        "endpoint": "https://unknown:6443", "talosVersion": format!("{}.0", options.contract), "kubernetesVersion": version,
         "secretsBundleRef": {"name": "unknown"}, "kubernetesAccess": "bundle",
     });
     Some(TalosCluster::new(
@@ -235,10 +304,15 @@ struct Planner<'a, 'r> {
     options: &'a Options,
     /// The parts that stay in the old format.
     keep: Vec<&'static Part>,
+    switches: Switches,
+    /// The values of the patches in Secrets.
+    secrets: Concealed,
     prover: &'a Prover,
     /// Whether the cluster is known to have an older contract, under which all its patches are in
     /// effect.
     has_old_contract: bool,
+    /// Whether the patches have been migrated to the new contract before.
+    is_repeated: bool,
     report: &'r mut Report,
     /// The indices of the patches that cannot be migrated.
     refused: BTreeSet<usize>,
@@ -320,6 +394,7 @@ impl<'a> Planner<'a, '_> {
         renderer: &SceneRenderer<'_>,
     ) -> Option<RewrittenPatch<'a>> {
         let (label, object) = &self.subject.patches[index];
+        let contract = self.options.contract.as_str();
         let spec = &object.spec;
         let documents = named_documents(&spec.patch);
         let mut kept = self.options.keep_old.iter();
@@ -331,18 +406,18 @@ impl<'a> Planner<'a, '_> {
             self.refuse(index, &why);
             return None;
         }
-        let names_contract = spec.contract.as_deref() == Some(CONTRACT);
+        let names_contract = spec.contract.as_deref() == Some(contract);
         if is_unread(spec) && !names_contract {
             self.report_unread(label);
             return None;
         }
         let scenes = renderer.scenes(object, &self.pairs);
-        let rewritten = rewrite(&spec.patch, &self.keep, self.usage(), &scenes);
+        let rewritten = self.rewrite_text(&spec.patch, &scenes);
         drop(scenes);
         if names_contract {
             if named_documents(&rewritten.text).len() > documents.len() {
                 let why = format!(
-                    "it has spec.contract: {CONTRACT}, but fields of the old format; remove spec.contract, and migrate again"
+                    "it has spec.contract: {contract}, but fields of the old format; remove spec.contract, and migrate again"
                 );
                 self.refuse(index, &why);
             } else {
@@ -377,10 +452,10 @@ impl<'a> Planner<'a, '_> {
         let is_already_new = is_unchanged && spec.contract.is_none() && has_new_format(&spec.patch);
         // A patch in the new format has no earlier effect to compare, unless the cluster is known
         // to apply it under an old contract.
-        if self.has_old_contract || !is_already_new {
+        if self.has_old_contract || !is_already_new || !self.switches.splits {
             self.add_pair(Pair::new(object, Some(before), after), Some(index));
         }
-        let targeted = generated::targeted_patches(object, &rewritten.targeted);
+        let targeted = generated::targeted_patches(object, contract, &rewritten.targeted);
         for other in &targeted {
             // The new patch did not exist before, which is the same as an empty patch.
             match variables::parse(
@@ -404,9 +479,34 @@ impl<'a> Planner<'a, '_> {
         })
     }
 
+    /// Rewrites the text of a patch for each contract on the way.
+    fn rewrite_text(&self, text: &str, scenes: &Scenes<'_>) -> Rewritten {
+        let rewritten = if self.switches.splits {
+            rewrite(TABLE, text, &self.keep, self.usage(), scenes)
+        } else {
+            Rewritten {
+                text: text.to_owned(),
+                ..Rewritten::default()
+            }
+        };
+        if !Feature::EtcdDocuments.is_in_contract(&self.options.contract) {
+            return rewritten;
+        }
+        let next = |text: &str, usage| {
+            let mut rewritten = exact::move_fields(text, usage, scenes);
+            // talosctl has merged plain files in that way before.
+            if self.switches.reaches_exact && !self.is_repeated && usage == Usage::Object {
+                exact::keep_merges(&mut rewritten, scenes, &self.secrets);
+            }
+            rewritten
+        };
+        rewritten.then(next, self.usage())
+    }
+
     /// Reports a patch whose Secret cannot be read as an obstacle. If the patch has the old format,
     /// its machines would get no configuration at all under the new contract.
     fn report_unread(&mut self, label: &str) {
+        let contract = &self.options.contract;
         let first_remedy = match self.subject.origin {
             Origin::Files => {
                 "decrypt the file of its Secret in place, migrate with that file among the paths, and encrypt it again"
@@ -415,7 +515,7 @@ impl<'a> Planner<'a, '_> {
         };
         self.report.unread.push(format!("{label} is in a Secret"));
         self.report.obstacles.push(format!(
-            "{label} may have the old format, and its Secret is encrypted, missing, or lacks its key. Either {first_remedy}; or convert that patch by hand, and set its spec.contract: {CONTRACT}"
+            "{label} may have the old format, and its Secret is encrypted, missing, or lacks its key. Either {first_remedy}; or convert that patch by hand, and set its spec.contract: {contract}"
         ));
     }
 
@@ -423,20 +523,30 @@ impl<'a> Planner<'a, '_> {
     /// format.
     fn generate_patches(&self, from: &str) -> Vec<TalosConfigPatch> {
         let object = |name: &str, text, role, machines| {
-            generated::new_patch(self.subject.name, name, text, role, machines)
+            generated::new_patch(
+                self.subject.name,
+                &self.options.contract,
+                name,
+                text,
+                role,
+                machines,
+            )
         };
         let control_planes = Some(MachineRole::ControlPlane);
         let OldBehaviour {
             mut for_all,
             mut for_control_planes,
-        } = generated::old_behaviour(&self.keep);
+        } = self.switches.old_behaviour();
         // Only a file that workers also get needs a separate patch for control planes.
         if self.usage() != Usage::SharedFile
             && let Some(text) = for_control_planes.take()
         {
             for_all.extend(["---\n", text.as_str()]);
         }
-        let mut added = vec![object(&format!("keep-{from}"), for_all, None, Vec::new())];
+        let for_all = Some(for_all).filter(|text| !text.is_empty());
+        let mut added = Vec::from_iter(
+            for_all.map(|text| object(&format!("keep-{from}"), text, None, Vec::new())),
+        );
         let name = format!("keep-{from}-controlplane");
         added
             .extend(for_control_planes.map(|text| object(&name, text, control_planes, Vec::new())));
@@ -495,9 +605,7 @@ impl<'a> Planner<'a, '_> {
         let mut delayed = BTreeSet::new();
         let pairs = std::mem::take(&mut self.pairs);
         let is_plain = self.usage() != Usage::Object;
-        let Subject {
-            machines, patches, ..
-        } = *self.subject;
+        let machines = self.subject.machines;
         let mut changed = BTreeSet::new();
         let mut failures = 0;
         for Case { machine, indices } in proof::cases(machines, examples, &pairs, is_plain) {
@@ -507,8 +615,7 @@ impl<'a> Planner<'a, '_> {
                     delayed.extend(self.prover.delayed_sections(machine, &pairs, &indices));
                 }
                 Err(failure) => {
-                    let specs = patches.iter().map(|(_, patch)| &patch.spec);
-                    let text = concealed(specs).message(&failure.text);
+                    let text = self.secrets.message(&failure.text);
                     match failure.patch.and_then(|pair| self.pair_origins[pair]) {
                         Some(index) => self.refuse(index, &text),
                         None => self
@@ -575,10 +682,11 @@ impl<'a> Planner<'a, '_> {
         rewritten_patches.retain(|migrated| !self.refused.contains(&migrated.index));
         self.report.refused += self.refused.len();
         let is_object = self.usage() == Usage::Object;
-        let suffix = if is_object {
-            " (spec.contract: v1.14)"
+        let contract = &self.options.contract;
+        let suffix = &if is_object {
+            format!(" (spec.contract: {contract})")
         } else {
-            ""
+            String::new()
         };
         let mut changes = Vec::new();
         let mut staying = BTreeSet::new();
@@ -607,6 +715,9 @@ impl<'a> Planner<'a, '_> {
                 self.report
                     .add_diff(label, suffix, &spec.patch, &migrated.rewritten.text);
             }
+            if exact::deletes_dropped_value(&migrated.rewritten.text) {
+                self.report.note(format!("under the old contract, {label} has dropped a value of an earlier patch, so it now deletes that value. To get the value, remove the deletion later"));
+            }
             if migrated.rewritten.is_for_control_planes {
                 self.report.note(format!("{label} now has only documents that Talos rejects on a worker; give it to control planes only"));
             }
@@ -619,9 +730,30 @@ impl<'a> Planner<'a, '_> {
         }
         if !staying.is_empty() {
             let staying = Vec::from_iter(staying).join(", ");
-            self.report.note(format!("these fields are deprecated, but work under contract {CONTRACT} and stay: {staying}"));
+            self.report.note(format!("these fields are deprecated, but work under contract {contract} and stay: {staying}"));
         }
         changes
+    }
+
+    /// Notes for which contract the patches are taken, if neither the user nor the cluster has said so.
+    fn report_assumption(&mut self, from: &str) {
+        let (subject, contract) = (self.subject, &self.options.contract);
+        if self.is_repeated {
+            let whose = match subject.cluster {
+                Some(_) => format!("cluster {} has", subject.name),
+                None => "some files are for".to_owned(),
+            };
+            self.report.note(format!(
+                "{whose} contract {contract} already, so nothing is switched off. If the machines still run an older one, add --from"
+            ));
+        } else if subject.cluster.is_none()
+            && self.options.from.is_none()
+            && self.switches.reaches_exact
+        {
+            self.report.note(format!(
+                "the patches seem to be for contract {from}; otherwise, add --from"
+            ));
+        }
     }
 
     /// Adds the new TalosConfigPatches to the diff. New plain files are added by the caller, which
@@ -641,9 +773,10 @@ impl<'a> Planner<'a, '_> {
     /// has a Talos version that is too old for that contract.
     fn report_new_contract(&mut self, cluster: &TalosCluster, from: &str, patches: usize) {
         let name = cluster.name_any();
+        let contract = &self.options.contract;
         self.report.diff.extend([
             format!("--- TalosCluster {name}\n+++ TalosCluster {name}\n@@ -1 +1,2 @@\n"),
-            format!("-versionContract: {from}\n+versionContract: {CONTRACT}\n+contractPatches: {patches}\n"),
+            format!("-versionContract: {from}\n+versionContract: {contract}\n+contractPatches: {patches}\n"),
         ]);
         let oldest = self
             .subject
@@ -654,10 +787,10 @@ impl<'a> Planner<'a, '_> {
             .filter_map(Minor::of)
             .min();
         if let Some(oldest) = oldest
-            && oldest < Minor::new(1, 14)
+            && Some(oldest) < Minor::of_release(contract)
         {
             self.report.obstacles.push(format!(
-                "cluster {name} has Talos {oldest}, which rejects contract {CONTRACT}; upgrade all its machines and set spec.talosVersion first"
+                "cluster {name} has Talos {oldest}, which rejects contract {contract}; upgrade all its machines and set spec.talosVersion first"
             ));
         }
     }

@@ -1,4 +1,4 @@
-//! Proves that a migration to contract v1.14 changes no setting that a patch makes.
+//! Proves that a migration changes no setting that a patch makes.
 //!
 //! Each machine is rendered twice: under the old contract with the old patches, and under the new
 //! contract with the rewritten patches. The settings of both configurations are then compared.
@@ -8,18 +8,18 @@
 
 use super::effective::{AUTOMATIC_NAME, BY_ADDRESS, ISSUER, Settings, differing_names, settings};
 use super::omitted;
-use super::table::{self, CONTRACT, Fate, TABLE};
+use super::table::{self, Fate, TABLE};
 use crate::MachineExt as _;
 use crate::common::text::listed;
 use crate::common::version::Minor;
-use crate::config::patch_text::contract_of;
+use crate::config::patch_text::{contract_of, for_role};
 use crate::config::target::includes;
 use crate::config::{assessment, sections};
 use crate::last_change::LastChange;
 use ichor_crds::{MachineRole, MachineTarget, TalosCluster, TalosConfigPatch, TalosMachine};
 use ichor_machineconfig::{
     Concealed, Config, Effect, Input, Patch, RankedPatch, RenderError, Running, Secrets, Weight,
-    findings, merge_conflicts, render,
+    findings, merge_conflicts, render, render_like_talosctl,
 };
 use kube::ResourceExt as _;
 use serde_json::json;
@@ -32,6 +32,7 @@ pub(super) struct Pair {
     pub target: Option<MachineTarget>,
     /// The patch in the old format; `None` for a patch that the migration puts before all others.
     pub before: Option<Patch>,
+    before_for_workers: Option<Patch>,
     after: Patch,
     after_for_workers: Patch,
 }
@@ -41,6 +42,9 @@ impl Pair {
         Self {
             rank: (object.spec.priority, object.name_any()),
             target: object.spec.target.clone(),
+            before_for_workers: before
+                .as_ref()
+                .map(|patch| for_role(&object.spec, patch, false).into_owned()),
             before,
             after_for_workers: after.for_workers(),
             after,
@@ -78,6 +82,8 @@ pub(super) struct Prover {
     clusters: [TalosCluster; 2],
     secrets: Secrets,
     has_machines: bool,
+    /// Whether the patches are plain files, which talosctl merges alike under all contracts.
+    is_for_talosctl: bool,
 }
 
 /// Groups machines by their [`similarity_key`].
@@ -191,9 +197,14 @@ pub(super) fn cases<'m>(
 }
 
 impl Prover {
-    /// Creates a prover for a migration from the contract `from`.
-    pub fn new(cluster: &TalosCluster, from: &str, machines: &[TalosMachine]) -> Self {
-        let clusters = [from, CONTRACT].map(|contract| {
+    /// Creates a prover for a migration from the first contract to the second.
+    pub fn new(
+        cluster: &TalosCluster,
+        contracts: [&str; 2],
+        machines: &[TalosMachine],
+        is_for_talosctl: bool,
+    ) -> Self {
+        let clusters = contracts.map(|contract| {
             let mut cluster = cluster.clone();
             cluster.spec.version_contract = Some(contract.to_owned());
             // Only the new contract can have a partition for etcd.
@@ -205,7 +216,13 @@ impl Prover {
             clusters,
             secrets,
             has_machines: !machines.is_empty(),
+            is_for_talosctl,
         }
+    }
+
+    /// Returns the new contract.
+    pub fn contract(&self) -> &str {
+        contract_of(&self.clusters[1].spec)
     }
 
     /// Renders a machine under the old contract.
@@ -281,8 +298,9 @@ impl Prover {
         let running = machine
             .talos_version()
             .unwrap_or(&self.clusters[0].spec.talos_version);
-        let running = if Minor::of(running) < Minor::of_release(CONTRACT) {
-            format!("{CONTRACT}.0")
+        let contract = self.contract();
+        let running = if Minor::of(running) < Minor::of_release(contract) {
+            format!("{contract}.0")
         } else {
             running.to_owned()
         };
@@ -307,23 +325,28 @@ impl Prover {
     /// itself changes. Fails if a patched setting would change, or if Talos would reject the
     /// result.
     fn compare(&self, machine: &TalosMachine, pairs: &[&Pair]) -> Result<BTreeSet<String>, String> {
+        let contract = self.contract();
         let [before, after] = self.render_both(machine, pairs)?;
         if let Some(problem) = new_problem(&before, &after) {
-            return Err(format!("under contract {CONTRACT}, {problem}. {BY_HAND}"));
+            return Err(format!("under contract {contract}, {problem}. {BY_HAND}"));
         }
         // Talos merges the kubelet's credential providers in the main document, but replaces them
         // in their new document. Admission would refuse the second of two such patches.
         let [old_conflicts, new_conflicts] = [false, true].map(|is_after| {
             let contract = contract_of(&self.clusters[usize::from(is_after)].spec);
             let patches = ranked(machine, pairs, is_after);
-            merge_conflicts(contract, machine.is_control_plane(), &patches)
+            merge_conflicts(
+                contract,
+                || self.render(machine, &[], is_after).ok(),
+                &patches,
+            )
         });
         if let Some(conflict) = new_conflicts
             .iter()
-            .find(|conflict| !conflict.is_among(&old_conflicts))
+            .find(|conflict| conflict.is_refused() && !conflict.is_among(&old_conflicts))
         {
             return Err(format!(
-                "under contract {CONTRACT}, {conflict}. To migrate, first move these settings into one patch"
+                "under contract {contract}, {conflict}. To migrate, first move these settings into one patch"
             ));
         }
         let [old, new] = [&before, &after].map(settings);
@@ -365,7 +388,7 @@ impl Prover {
         }
         Err(format!(
             "these settings would change: {}. Put what belongs together into one patch, and delete single keys instead of whole maps. Or write the \
-             patch in the new format by hand, and if it is a TalosConfigPatch, set its spec.contract: {CONTRACT}",
+             patch in the new format by hand, and if it is a TalosConfigPatch, set its spec.contract: {contract}",
             listed(&patched)
         ))
     }
@@ -379,7 +402,8 @@ impl Prover {
         })?;
         let after = self.render_after(machine, pairs).map_err(|error| {
             format!(
-                "it fails under contract {CONTRACT}: {}",
+                "it fails under contract {}: {}",
+                self.contract(),
                 describe_error(&error)
             )
         })?;
@@ -392,6 +416,11 @@ impl Prover {
         pairs: &[&Pair],
         is_after: bool,
     ) -> Result<Config, RenderError> {
+        let render = if self.is_for_talosctl {
+            render_like_talosctl
+        } else {
+            render
+        };
         render(&Input {
             cluster: &self.clusters[usize::from(is_after)],
             machine: &machine.spec,
@@ -413,8 +442,9 @@ fn ranked<'a>(machine: &TalosMachine, pairs: &[&'a Pair], is_after: bool) -> Vec
         .copied()
         .filter_map(|pair| {
             let patch = match machine.spec.role {
-                _ if !is_after => pair.before.as_ref()?,
-                Some(MachineRole::ControlPlane) => &pair.after,
+                Some(MachineRole::ControlPlane) if is_after => &pair.after,
+                Some(MachineRole::ControlPlane) => pair.before.as_ref()?,
+                _ if !is_after => pair.before_for_workers.as_ref()?,
                 _ => &pair.after_for_workers,
             };
             let (priority, name) = &pair.rank;

@@ -1,4 +1,4 @@
-//! Decides which machines need the lines that a migration to contract v1.14 writes into a patch.
+//! Decides which machines need the lines that a migration writes into a patch.
 //!
 //! The old format ignores a field that has no effect, such as the port of a feature that is off. In
 //! the new format, the same lines would create a document, or delete something that does not exist.
@@ -8,9 +8,7 @@
 use super::effective::{Settings, settings};
 use super::proof::{self, Pair, Prover};
 use super::rewrite::{Machines, Need, Piece, Placement};
-use super::table::{
-    CONTRACT, CONTROL_PLANE, HOSTNAME, MAIN, NODE, is_for_control_planes, kind_and_name,
-};
+use super::table::{CONTROL_PLANE, HOSTNAME, MAIN, NODE, is_for_control_planes, kind_and_name};
 use super::variables::{self, PatchPair};
 use crate::config::patch_text::allowed;
 use crate::config::target::includes;
@@ -63,6 +61,13 @@ struct OriginalPatches {
     old: Vec<Pair>,
     /// The patches that name the new contract.
     new: Vec<Pair>,
+}
+
+impl Scenes<'_> {
+    /// Returns the configurations under the new contract to which the patch is applied.
+    pub fn configurations(&self) -> impl Iterator<Item = &Config> {
+        self.all.iter().map(|scene| &scene.new)
+    }
 }
 
 impl Machines for Scenes<'_> {
@@ -271,7 +276,7 @@ impl<'a> SceneRenderer<'a> {
                 continue;
             };
             let pair = Pair::new(object, Some(before), after);
-            if object.spec.contract.as_deref() == Some(CONTRACT) {
+            if object.spec.contract.as_deref() == Some(self.prover.contract()) {
                 originals.new.push(pair);
             } else {
                 originals.old.push(pair);

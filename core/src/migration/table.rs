@@ -1,15 +1,20 @@
-//! Lists what becomes of each deprecated field of the main document under contract v1.14.
+//! Lists what becomes of each deprecated field of the main document under a newer contract.
 //!
-//! The table follows Talos v1.14.0-rc.1
-//! (`pkg/machinery/config/types/v1alpha1/v1alpha1_*_bridge.go`).
+//! The tables follow Talos's `pkg/machinery/config/types/v1alpha1/v1alpha1_*_bridge.go`.
 
 use Fate::{
     Addresses, Arguments, Cni, Disk, Hostname, Implied, Inverts, Lost, Moves, Named, Owned,
     Scheduling, StableName, Stays, Switch,
 };
 
-/// The contract to which patches are migrated.
-pub const CONTRACT: &str = crate::config::patch_text::SPLIT_CONTRACT;
+/// The contracts to which patches can be migrated.
+pub const TARGETS: [&str; 2] = [SPLIT_CONTRACT, EXACT_CONTRACT];
+/// The last contract that has most settings in the main document.
+pub(super) const OLD_CONTRACT: &str = "v1.13";
+/// The contract that splits the main document into many smaller ones.
+pub(super) const SPLIT_CONTRACT: &str = "v1.14";
+/// The contract that gives etcd its own documents, and merges patches exactly as Talos does.
+pub(super) const EXACT_CONTRACT: &str = "v1.15";
 /// Stands for the main document, which has no kind.
 pub(super) const MAIN: &str = "v1alpha1";
 /// The label and the taint of a control plane.
@@ -24,6 +29,7 @@ pub(super) const AUTHORIZER: &str = "KubeAuthorizerConfig";
 pub(super) const CLUSTER: &str = "KubeClusterConfig";
 pub(super) const DISCOVERY: &str = "DiscoveryServiceConfig default";
 pub(super) const DNS: &str = "KubeCoreDNSConfig";
+pub(super) const ETCD: &str = "EtcdMemberConfig";
 pub(super) const FLANNEL: &str = "KubeFlannelCNIConfig";
 pub(super) const HOSTNAME: &str = "HostnameConfig";
 pub(super) const INSTALL: &str = "UnattendedInstallConfig";
@@ -34,6 +40,7 @@ pub(super) const PRISM: &str = "KubePrismConfig";
 pub(super) const PROXY: &str = "KubeProxyConfig";
 pub(super) const RESOLVER: &str = "ResolverConfig";
 pub(super) const SCHEDULER: &str = "KubeSchedulerConfig";
+pub(super) const SECCOMP: &str = "SeccompProfileConfig";
 pub(super) const AUDIT: &str = "KubeAuditPolicyConfig";
 pub(super) const KUBELET: &str = "KubeletConfig";
 pub(super) const NETWORK: &str = "KubeNetworkConfig";
@@ -81,10 +88,13 @@ const NO_EFFECT: &str = "Talos 1.14 ignores it anyway";
 const IN_IMAGE: &str = "put kernel arguments and extensions into the installer image: spec.schematic of the TalosCluster, or a schematic of the Image Factory";
 const NO_VOLUMES: &str = "do without the files that it mounts";
 
-/// The deprecated fields, by path. A field is not deprecated if it is neither listed nor the parent
+/// Deprecated fields, each with its fate.
+pub(super) type Table = &'static [(&'static str, Fate)];
+
+/// The fields that contract v1.14 deprecates, by path. A field is not deprecated if it is neither listed nor the parent
 /// of a listed field.
 #[rustfmt::skip]
-pub(super) const TABLE: &[(&str, Fate)] = &[
+pub(super) const TABLE: Table = &[
     ("persist", Stays),
     ("machine.baseRuntimeSpecOverrides", Stays),
     ("machine.controlPlane.controllerManager.disabled", Inverts(MANAGER)),
@@ -195,6 +205,18 @@ pub(super) const TABLE: &[(&str, Fate)] = &[
     ("cluster.serviceAccount", Owned),
 ];
 
+/// The fields that contract v1.15 deprecates.
+#[rustfmt::skip]
+pub(super) const ETCD_TABLE: Table = &[
+    ("machine.seccompProfiles", Named(SECCOMP)),
+    ("cluster.etcd.advertisedSubnets", Moves(ETCD, "advertisedSubnets")),
+    ("cluster.etcd.ca", Owned),
+    ("cluster.etcd.extraArgs", Moves(ETCD, "extraArgs")),
+    ("cluster.etcd.image", Moves(ETCD, "image")),
+    ("cluster.etcd.listenSubnets", Moves(ETCD, "listenSubnets")),
+    ("cluster.etcd.subnet", Lost("write it as advertisedSubnets, with listenSubnets: [0.0.0.0/0, '::/0'] if etcd must listen on all addresses")),
+];
+
 /// The values that Talos uses for absent old fields. A field is listed if the new format has
 /// another default or none, or if it is a switch whose default is not `false`.
 #[rustfmt::skip]
@@ -257,7 +279,7 @@ impl Part {
     /// Returns the part to which a field belongs. A field that moves to the `KubeNodeConfig`
     /// belongs to no part, because that document always exists.
     pub(super) fn of(path: &str) -> Option<&'static Self> {
-        let document = match fate(path) {
+        let document = match fate(TABLE, path) {
             Some(Moves(NODE, _)) => return None,
             Some(Moves(document, _) | Inverts(document)) => document,
             _ => "",
@@ -274,8 +296,8 @@ impl Part {
     }
 }
 
-pub(super) fn fate(path: &str) -> Option<Fate> {
-    TABLE
+pub(super) fn fate(table: Table, path: &str) -> Option<Fate> {
+    table
         .iter()
         .find(|(field, _)| *field == path)
         .map(|(_, fate)| *fate)
@@ -298,8 +320,8 @@ pub(super) fn refusal(path: &str, why: &str) -> String {
 }
 
 /// Whether the table lists any field below `path`.
-pub(super) fn is_parent(path: &str) -> bool {
-    TABLE.iter().any(|(field, _)| is_below(field, path))
+pub(super) fn is_parent(table: Table, path: &str) -> bool {
+    table.iter().any(|(field, _)| is_below(field, path))
 }
 
 pub(super) fn is_below(path: &str, parent: &str) -> bool {
@@ -315,20 +337,7 @@ pub(super) fn kind_and_name(document: &str) -> (&str, Option<&str>) {
 
 /// Whether Talos rejects this document of the table on a worker.
 pub(super) fn is_for_control_planes(document: &str) -> bool {
-    let kinds = [
-        ADMISSION,
-        API_ACCESS,
-        API_SERVER,
-        AUDIT,
-        AUTHENTICATION,
-        AUTHORIZER,
-        DNS,
-        FLANNEL,
-        MANAGER,
-        PROXY,
-        SCHEDULER,
-    ];
-    kinds.contains(&kind_and_name(document).0)
+    ichor_machineconfig::is_for_control_planes(kind_and_name(document).0)
 }
 
 /// Whether this kind of document was introduced with contract v1.14, which shows that a patch is
@@ -345,6 +354,20 @@ pub(super) fn is_new_kind(kind: &str) -> bool {
     others.contains(&kind) || (kind.starts_with("Kube") && !is_kubespan)
 }
 
+pub(super) const CONTAINER: &str = "ContainerConfig";
+
+/// The fields of a container that have a new place, in the order in which they move.
+pub(super) const CONTAINER_FIELDS: [(&str, &str); 3] = [
+    ("dependsOn.networks", "dependsOn.network"),
+    (
+        "lifecycle.dependsOn.networks",
+        "lifecycle.dependsOn.network",
+    ),
+    ("dependsOn", "lifecycle.dependsOn"),
+];
+/// The old and the new name of the volume in a mount of a container.
+pub(super) const MOUNT_FIELD: (&str, &str) = ("userVolume", "volume");
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -359,7 +382,10 @@ mod tests {
     fn type_at<'a>(types: &'a Value, kind: &str, path: &str) -> Option<&'a str> {
         let top = types["kinds"][kind]["type"].as_str()?;
         path.split('.').try_fold(top, |name, key| {
-            types["structs"][name.trim_start_matches('*')][key].as_str()
+            types["structs"][name.trim_start_matches('*')][key]
+                .as_str()?
+                .split(' ')
+                .next()
         })
     }
 
@@ -370,7 +396,7 @@ mod tests {
             let is_covered = TABLE
                 .iter()
                 .any(|row| row.0 == path || is_below(path, row.0));
-            assert!(is_covered || is_parent(path), "{path}");
+            assert!(is_covered || is_parent(TABLE, path), "{path}");
         }
     }
 
@@ -384,7 +410,10 @@ mod tests {
                 let fields = types["structs"][name.trim_start_matches('*')].as_object();
                 for key in fields.expect(parent).keys() {
                     let field = format!("{parent}.{key}");
-                    assert!(fate(&field).is_some() || is_parent(&field), "{field}");
+                    assert!(
+                        fate(TABLE, &field).is_some() || is_parent(TABLE, &field),
+                        "{field}"
+                    );
                 }
             }
         }
@@ -393,7 +422,7 @@ mod tests {
     #[test]
     fn every_row_names_fields_that_exist() {
         let types = types();
-        for (path, fate) in TABLE {
+        for (path, fate) in TABLE.iter().chain(ETCD_TABLE) {
             assert!(type_at(&types, MAIN, path).is_some(), "{path}");
             if let Moves(document, to) = fate {
                 let kind = kind_and_name(document).0;

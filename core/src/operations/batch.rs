@@ -411,7 +411,7 @@ fn attempt_id(operation: &TalosOperation) -> String {
     )
 }
 
-/// Returns the distinct schematics that the specs give to the machines of an upgrade. The list is
+/// Returns the distinct schematics that the machines of an upgrade get. The list is
 /// empty unless [`checks_all_schematics`] is true.
 fn schematics(
     facts: &OperationFacts,
@@ -434,9 +434,9 @@ fn schematics(
             && let Ok(Some(upgrade)) = planner.upgrade(cluster, machine)
             && let Some(running) = machine.running_image()
             && let Some(schematic) = upgrade.schematic_for(running)
-            && !distinct.contains(schematic)
+            && !distinct.contains(&schematic)
         {
-            distinct.push(schematic.clone());
+            distinct.push(schematic);
         }
     }
     distinct

@@ -253,7 +253,7 @@ fn a_reverted_upgrade_of_kubernetes_does_not_end_inside_the_control_plane() {
 #[test]
 fn a_machine_that_joins_late_catches_up_one_minor_release_at_a_time() {
     for (joined_at, want) in [
-        (Some("2026-01-01T00:00:00Z"), "v1.12.11 v1.13.9 v1.14.3"),
+        (Some("2026-01-01T00:00:00Z"), "v1.12.12 v1.13.14 v1.14.3"),
         // It has joined before Ichor noted that, and an upgrade of Ichor starts nothing.
         (None, ""),
     ] {
@@ -280,7 +280,7 @@ fn a_machine_that_was_held_for_a_year_catches_up_with_both_products() {
     world.run(1, ["v1.12.4", "v1.31.1"]);
     assert_eq!(
         world.converge().join(" "),
-        "v1.13.9 v1.32.0 v1.14.3 v1.33.0 v1.34.2"
+        "v1.13.14 v1.32.0 v1.14.3 v1.33.0 v1.34.2"
     );
 }
 

@@ -11,19 +11,20 @@ use ichor_crds::conditions::restart::KUBELET_EXITS;
 use ichor_crds::conditions::volume::VOLUMES_NOT_READ;
 use ichor_crds::conditions::{
     CONTROLLER_WARNING, DISK_PRESSURE, KEEPS_RESTARTING, LINK_MISSING, OUTSIDE_SUBNETS, PAUSED,
-    SERVERS_UNREACHABLE, VOLUME_FAILED,
+    SERVERS_UNREACHABLE, SETTINGS_KEPT, VOLUME_FAILED,
 };
 use ichor_crds::{StagePurpose, TalosMachine};
 use std::collections::BTreeMap;
 
 /// The conditions of a machine that are warnings.
-const CONDITIONS: [&str; 6] = [
+const CONDITIONS: [&str; 7] = [
     KEEPS_RESTARTING,
     CONTROLLER_WARNING,
     OUTSIDE_SUBNETS,
     VOLUME_FAILED,
     LINK_MISSING,
     SERVERS_UNREACHABLE,
+    SETTINGS_KEPT,
 ];
 /// The kind of the warning about a staged change, which has no condition.
 const CHANGE_STAGED: &str = "ChangeStaged";

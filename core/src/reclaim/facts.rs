@@ -1,7 +1,7 @@
 //! The facts that the rules use, as plain data: a machine, the approved machines that it may be, and competing requests.
 
 use crate::cluster::drain::PodFacts;
-use crate::cluster::etcd::Etcd;
+use crate::cluster::etcd::{Etcd, Standing};
 use crate::talos::calls::{EtcdAnswer, OtherLink};
 use crate::talos::identity::{Sign, canonical};
 use ichor_crds::{MachineIdentity, MachineReclaim, ReclaimInspection, SystemUuid, is_copied};
@@ -19,6 +19,10 @@ pub struct Facts {
     pub etcd: EtcdAnswer,
     /// Whether the machine has a copy of the etcd member of an approved control plane, as a cloned VM has.
     pub has_copied_member: bool,
+    /// What a control plane says about its own place in etcd.
+    pub standing: Standing,
+    /// Its virtual machines and Talos containers.
+    pub hosted: Option<Box<ichor_crds::Hosted>>,
     /// Whether no other control plane of the managed cluster is known, so that only the machine itself could list the members.
     pub alone: bool,
     /// Whether the machine reports the ID of the managed cluster whose CA issued its certificate.
@@ -60,6 +64,7 @@ impl Facts {
             self.etcd = etcd.answer;
             self.inspection.etcd_member_id = etcd.own;
         }
+        self.standing = etcd.standing;
         self.alone = etcd.alone;
         self.inspection.etcd_members = etcd.members;
         self.too_much_to_show.extend(etcd.omitted);

@@ -5,6 +5,7 @@ use super::rules::{Assessment, without_ichor};
 use super::step::{Consent, Ending, Step, machine_answers};
 use super::transition::lock_of;
 use super::{Settings, consent, tries};
+use crate::cluster::etcd::Standing;
 use crate::common::text::listed;
 use crate::common::time::elapsed;
 use crate::talos::calls::EtcdAnswer;
@@ -268,7 +269,8 @@ fn is_ready(
     shown: &ReclaimInspection,
     assessment: &Assessment,
 ) -> bool {
-    if stage != "booting" {
+    let awaits_etcd = stage == "running" && fresh.standing == Standing::NeverRan;
+    if stage != "booting" && !awaits_etcd {
         return stage == "running";
     }
     let stays = spec.force_ungraceful == Some(true) || fresh.etcd == EtcdAnswer::NoMember;

@@ -3,10 +3,12 @@
 
 use super::facts::{ApprovedMachine, Facts};
 use crate::cluster::drain::{PodController, PodFacts};
+use crate::cluster::etcd::Standing;
 use crate::cluster::quorum::{self, Effect};
 use crate::common::text::{listed, namespace_flag};
 use crate::talos::address::has_host;
 use crate::talos::calls::{EtcdAnswer, LinkDefect, OtherLink, PROXY_NOT_USED};
+use crate::talos::hosted;
 use crate::talos::identity::Sign;
 use ichor_crds::text::{bounded, quoted};
 use ichor_crds::{ABANDON, IdentityMatch, MachineReclaimSpec, MachineRole};
@@ -58,7 +60,7 @@ enum Verdict {
 type Rule = fn(&Case) -> Option<Verdict>;
 
 /// The rules, in the order in which a person reads their texts.
-const RULES: [Rule; 22] = [
+const RULES: [Rule; 24] = [
     approved_machine_uses_remove_node,
     uuid_of_an_approved_machine,
     place_of_an_approved_machine,
@@ -79,7 +81,9 @@ const RULES: [Rule; 22] = [
     orphan_may_be_adopted,
     ungraceful_leaves_the_member,
     node_unavailable,
+    stops_hosted,
     lost_claims,
+    lost_disks,
     proxy_not_used,
 ];
 
@@ -151,9 +155,13 @@ fn cluster_name(case: &Case) -> String {
 ///
 /// A graceful reset also drains the Node by its name. If that is the Node of an approved machine, only the need to leave etcd justifies it
 /// [never-by-name-alone]. A machine leaves etcd by its stored member ID, so the clone of a control plane would remove its original.
+///
+/// Talos 1.15 tries to leave even if it is no member, and then stops the reset, too [talos-etcd-controllers].
 fn is_graceful(case: &Case) -> bool {
     let drains_another = case.facts.shared_node.is_some() && case.facts.etcd != EtcdAnswer::Answers;
-    if drains_another || case.facts.has_copied_member {
+    let cannot_leave =
+        case.facts.etcd == EtcdAnswer::NoMember && case.facts.standing != Standing::Unreported;
+    if drains_another || cannot_leave || case.facts.has_copied_member {
         return false;
     }
     let ungraceful = case.spec.force_ungraceful == Some(true);
@@ -451,6 +459,18 @@ fn etcd_lets_none_go_that_quorum_needs(case: &Case) -> Option<Verdict> {
             "etcd does not let a member leave if it would lose its quorum. The machine then comes back without being wiped. With forceUngraceful (--force-ungraceful), it does not have to leave etcd first".to_owned(),
         )
     })
+}
+
+/// [name-what-a-host-runs]
+fn stops_hosted(case: &Case) -> Option<Verdict> {
+    Some(Verdict::Hint(hosted::describe(
+        case.facts.hosted.as_deref()?,
+    )))
+}
+
+fn lost_disks(case: &Case) -> Option<Verdict> {
+    let disks = &case.facts.hosted.as_ref()?.lost_in_wipe;
+    (!disks.is_empty()).then(|| Verdict::Warn(hosted::describe_loss(disks)))
 }
 
 /// A Node that is ready is probably in use. Its pods change by themselves, so this is not a part of the consent.

@@ -647,6 +647,35 @@ fn a_control_plane_that_is_no_member_is_shown_so_and_not_refused() {
         assert_eq!(said.graceful, force_ungraceful.is_none());
     }
 }
+/// Its graceful reset would fail after the drain [talos-etcd-controllers].
+#[test]
+fn a_control_plane_with_talos_1_15_that_is_no_member_is_reset_without_leaving() {
+    let mut facts = control_plane(&[("a", true), ("b", true), ("c", true)]);
+    facts.standing = Standing::HasRun;
+    assert!(judge(&spec(), &facts, &[]).graceful);
+    facts.inspection.etcd_member_id = None;
+    facts.etcd = EtcdAnswer::NoMember;
+    facts.standing = Standing::NeverRan;
+    let said = judge(&spec(), &facts, &[]);
+    assert!(said.refusals.is_empty() && !said.graceful, "{said:?}");
+}
+
+#[test]
+fn the_disks_of_virtual_machines_are_a_part_of_the_consent() {
+    let mut facts = orphan();
+    facts.hosted = Some(Box::new(ichor_crds::Hosted {
+        virtual_machines: vec!["web".to_owned()],
+        containers: Vec::new(),
+        lost_in_wipe: vec!["vm:web/root".to_owned()],
+    }));
+    let said = judge(&spec(), &facts, &[]);
+    assert!(
+        said.warnings
+            .concat()
+            .contains("its virtual machines (web)")
+    );
+    assert!(said.grave.concat().contains("vm:web/root"), "{said:?}");
+}
 
 /// Its etcd does not answer, and no address or name shows which member it is. Quorum is still judged.
 #[test]

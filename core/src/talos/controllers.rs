@@ -8,13 +8,20 @@
 use super::time_sync::TimeServers;
 use crate::common::text::{listed, namespace_flag};
 use crate::config::breaking::Obstacle;
+use crate::config::etcd;
 use ichor_crds::TalosMachine;
+use ichor_machineconfig::talos::kinds::{self, Restarts};
 use ichor_machineconfig::{Concealed, Config, Difference};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
+use std::net::IpAddr;
 
 /// The time that a new configuration needs to reach the inputs of every controller. A run that
 /// starts earlier may still fail because of the old configuration.
 const PROPAGATION_TIME: SignedDuration = SignedDuration::from_secs(1);
+
+/// The time after which a controller that repeats its attempts has succeeded, if it has logged no
+/// failure. Its pauses grow to 90 seconds.
+const REPEAT_TIME: SignedDuration = SignedDuration::from_mins(2);
 
 /// The controller that writes the files of the kubelet to `/etc/kubernetes`.
 pub(crate) const KUBELET_SERVICE: &str = "k8s.KubeletServiceController";
@@ -39,12 +46,14 @@ pub enum Part {
     Containerd,
     /// The API server, the controller manager and the scheduler.
     StaticPods,
+    /// etcd.
+    Etcd,
 }
 
 /// The controllers that can fail because of a setting, from `internal/app/machined/pkg/controllers`
-/// of Talos 1.9 to 1.14. No name has changed its meaning between these versions, so one list serves
+/// of Talos 1.9 to 1.15. No name has changed its meaning between these versions, so one list serves
 /// them all.
-const CONTROLLERS: [(Purpose, &[&str]); 7] = [
+const CONTROLLERS: [(Purpose, &[&str]); 8] = [
     (
         Purpose::Start(Part::Kubelet),
         &[
@@ -80,6 +89,8 @@ const CONTROLLERS: [(Purpose, &[&str]); 7] = [
             "k8s.EtcdEncryptionConfigController",
         ],
     ),
+    // Since 1.15. It refuses the arguments that Talos reserves, and leaves the old etcd running.
+    (Purpose::Start(Part::Etcd), &["etcd.ServiceController"]),
     (
         Purpose::Setting("a sysctl or a sysfs value"),
         &["runtime.KernelParamSpecController"],
@@ -144,6 +155,30 @@ pub struct NextBoot {
     pub needs_default_ntp_server: bool,
     /// The settings of the next boot with which a newer Talos would not work.
     pub obstacles: Vec<Obstacle>,
+    /// Why a boot that waits for all volumes with a TPM key would hang.
+    pub tpm_obstacles: Vec<String>,
+    /// The subnets in which etcd listens after the boot.
+    pub etcd_subnets: Vec<String>,
+    /// The addresses that a program such as kube-vip moves between the control planes. They are read only
+    /// beside `etcd_subnets`.
+    pub floating: Floating,
+}
+
+/// The floating addresses of the control planes that Ichor has tried to read.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Floating {
+    /// The addresses that were found.
+    pub addresses: Vec<IpAddr>,
+    /// Whether a control plane could not be read, and so may hold another one.
+    pub is_incomplete: bool,
+}
+
+impl Floating {
+    /// Adds the addresses of a control plane, or `None` if they could not be read.
+    pub fn add(&mut self, addresses: Option<&[IpAddr]>) {
+        self.is_incomplete |= addresses.is_none();
+        self.addresses.extend(addresses.into_iter().flatten());
+    }
 }
 
 /// Whether the lists of subnets in a configuration select an address of the machine.
@@ -187,7 +222,7 @@ pub(crate) fn describe_subnets(fields: &[&str]) -> String {
 pub fn staged(running: &Config, next: &Config) -> Vec<Difference> {
     let mut differences = Concealed::default().diff_by_name(running, next);
     differences.retain(|difference| {
-        difference.is_live_since_1_14 || !difference.path.starts_with("machine.files")
+        difference.live_since.is_some() || !difference.path.starts_with("machine.files")
     });
     differences
 }
@@ -202,6 +237,19 @@ pub(crate) fn known() -> impl Iterator<Item = (&'static str, Purpose)> {
     CONTROLLERS
         .into_iter()
         .flat_map(|(purpose, names)| names.iter().map(move |name| (*name, purpose)))
+}
+
+/// Translates the failure of a controller that keeps running, and logs each failed attempt, into a start
+/// and a failure. Talos 1.15 reports a refused route in this way, and never its success.
+pub fn attempt(failure: Event, now: Timestamp) -> Vec<Event> {
+    if now.duration_since(failure.at) >= REPEAT_TIME {
+        return Vec::new();
+    }
+    let start = Event {
+        is_failure: false,
+        ..failure
+    };
+    vec![start, failure]
 }
 
 /// Whether a controller has restarted after a failure, and has not failed again yet. The new run
@@ -309,45 +357,42 @@ impl Part {
             Self::Kubelet => "the kubelet",
             Self::Containerd => "containerd",
             Self::StaticPods => "the static Pods",
+            Self::Etcd => "etcd",
         }
     }
 
     /// Whether the setting at this path configures the part.
     pub(crate) fn has_setting(self, path: &str) -> bool {
-        self.settings()
-            .iter()
-            .any(|prefix| path.starts_with(prefix))
-    }
-
-    /// Returns the path prefixes of the settings that configure the part.
-    fn settings(self) -> &'static [&'static str] {
-        match self {
-            Self::Kubelet => &[
-                "machine.kubelet",
-                "KubeletConfig",
-                "KubeCredentialProviderConfig",
-                "KubeNodeConfig: nodeIP",
-            ],
-            Self::Containerd => &[
-                "machine.baseRuntimeSpecOverrides",
-                "machine.files",
-                "machine.registries",
-                "CRI",
-                "Registry",
-            ],
-            Self::StaticPods => &[
-                "cluster.apiServer",
-                "cluster.controllerManager",
-                "cluster.scheduler",
-                "KubeAPIServerConfig",
-                "KubeAdmissionControlConfig",
-                "KubeAuditPolicyConfig",
-                "KubeAuth",
-                "KubeControllerManagerConfig",
-                "KubeEtcdEncryptionConfig",
-                "KubeSchedulerConfig",
-            ],
-        }
+        let (documents, fields): (&[Restarts], &[&str]) = match self {
+            Self::Etcd => return etcd::has_setting(path),
+            Self::Kubelet => (
+                &[Restarts::Kubelet],
+                &["machine.kubelet", "KubeNodeConfig: nodeIP"],
+            ),
+            // containerd reads the documents for registries without a restart.
+            Self::Containerd => (
+                &[Restarts::Containerd],
+                &[
+                    "machine.baseRuntimeSpecOverrides",
+                    "machine.files",
+                    "machine.registries",
+                    "Registry",
+                ],
+            ),
+            Self::StaticPods => (
+                &[
+                    Restarts::ApiServer,
+                    Restarts::ControllerManager,
+                    Restarts::Scheduler,
+                ],
+                &[
+                    "cluster.apiServer",
+                    "cluster.controllerManager",
+                    "cluster.scheduler",
+                ],
+            ),
+        };
+        kinds::restarts(path, documents) || fields.iter().any(|prefix| path.starts_with(prefix))
     }
 }
 

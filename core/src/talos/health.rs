@@ -22,6 +22,8 @@ pub struct Health {
     pub etcd: Etcd,
     /// The database of the etcd member, if the member responds. It has exact sizes, and no quota.
     pub database: Option<Box<EtcdDatabase>>,
+    /// Whether the member still runs with settings that the configuration has replaced.
+    pub has_outdated_etcd: bool,
     /// The machine's API server, as Talos reports it. If the Pod has no probes, this shows only
     /// that the process runs.
     pub api_server: ApiServer,
@@ -52,6 +54,9 @@ pub enum Etcd {
     Starting,
     /// etcd is not running. It is waiting for a Bootstrap, or to join the existing members.
     Absent,
+    /// etcd is not running, although the machine has the data of a member, or has just left. Talos says
+    /// that since 1.15. Before, such a machine is `Absent`.
+    Stopped,
     /// The member is a learner, which copies the data before it may vote.
     Learner,
     /// The member has no leader, or does not respond.
@@ -96,6 +101,7 @@ impl Health {
     pub fn outage(&self) -> Option<String> {
         let text = match (self.etcd, self.api_server) {
             (Etcd::Starting | Etcd::Absent, _) => "etcd is not running on the machine yet",
+            (Etcd::Stopped, _) => "etcd is not running on the machine",
             (Etcd::Learner, _) => {
                 "the machine is copying etcd data before it becomes a voting member, which may take minutes"
             }
@@ -183,7 +189,11 @@ impl Health {
         let first_problem = self
             .outage()
             .or_else(|| self.endpoint_problem())
-            .or(node_problem);
+            .or(node_problem)
+            .or_else(|| {
+                self.has_outdated_etcd
+                    .then(|| "etcd has yet to restart with its new settings".to_owned())
+            });
         let symptom = match first_problem {
             Some(text) => Some(self.with_unmet(&text)),
             None if self.unmet.is_empty() => None,
@@ -207,7 +217,7 @@ impl Health {
     }
 
     fn has_no_talos_fault(&self) -> bool {
-        self.unmet.is_empty() && self.defect.is_none()
+        self.unmet.is_empty() && self.defect.is_none() && !self.has_outdated_etcd
     }
 
     /// Adds the unmet conditions of Talos to a message.

@@ -1,24 +1,14 @@
 //! Finds the volumes of a machine that its configuration declares, but that do not work. Talos
 //! reports the machine as ready even then.
 
-use crate::common::text::field;
-use ichor_machineconfig::Config;
-
-/// The kinds of documents that declare a volume, each with the prefix of its volume IDs in Talos
-/// (`pkg/machinery/constants`).
-const KINDS: [(&str, &str); 5] = [
-    ("ExistingVolumeConfig", "e-"),
-    ("ExternalVolumeConfig", "x-"),
-    ("RawVolumeConfig", "r-"),
-    ("SwapVolumeConfig", "s-"),
-    ("UserVolumeConfig", "u-"),
-];
+use crate::common::text::{field, listed};
+use crate::config::volumes::KINDS;
 
 /// Maximum length of the name of a volume in a message.
-const NAME_MAX: usize = 64;
+pub(super) const NAME_MAX: usize = 64;
 
 /// What Talos reports about one volume, which may be a system volume.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub struct VolumeStatus<'a> {
     /// The volume's ID, such as `u-data`.
     pub id: &'a str,
@@ -28,6 +18,12 @@ pub struct VolumeStatus<'a> {
     pub failure: Option<&'static str>,
     /// The volume's disk, such as `/dev/sdb`. It is empty for directories and external volumes.
     pub disk: &'a str,
+    /// Whether Talos has found no device for the volume, or one without any content.
+    pub is_blank: bool,
+    /// Whether one of the volume's keys is in the TPM.
+    pub has_tpm_key: bool,
+    /// Whether the volume has failed only because the TPM is locked.
+    pub awaits_tpm: bool,
 }
 
 /// What was read about the declared volumes of a machine.
@@ -42,10 +38,16 @@ pub enum Volumes {
 /// A declared volume that does not work.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unready {
+    /// The volume's ID, such as `u-data`.
+    pub id: String,
     /// The volume's name in the configuration.
     pub name: String,
     /// Why the volume does not work.
     pub problem: Problem,
+    /// Whether Talos has yet to create the volume, as far as the disks show.
+    pub is_uncreated: bool,
+    /// Whether one of the volume's keys is in the TPM.
+    pub has_tpm_key: bool,
 }
 
 /// Why a volume does not work.
@@ -55,19 +57,13 @@ pub enum Problem {
     Pending,
     /// Talos reports an error. Holds Ichor's own description, if Ichor recognizes the error.
     Failed(Option<&'static str>),
+    /// The volume has come after Talos has locked the TPM. It opens at the next boot.
+    AwaitsTpm,
     /// Talos does not find the volume, and cannot create it.
     Missing,
     /// The volume's disk has vanished since the boot. Talos still reports the volume as ready,
     /// because it never checks a ready volume again (`controllers/block/volume_manager.go`).
     DiskGone,
-}
-
-/// Whether a configuration declares any volume besides Talos's own.
-pub fn declares_volumes(config: &Config) -> bool {
-    config
-        .documents()
-        .iter()
-        .any(|document| KINDS.iter().any(|(kind, _)| *kind == document.kind()))
 }
 
 impl Volumes {
@@ -84,16 +80,40 @@ impl Volumes {
             let problem = match status.phase {
                 "ready" if is_disk_gone(status.disk, devices) => Problem::DiskGone,
                 "ready" => return None,
+                "failed" if status.awaits_tpm => Problem::AwaitsTpm,
                 "failed" => Problem::Failed(status.failure),
                 "missing" => Problem::Missing,
                 _ => Problem::Pending,
             };
             Some(Unready {
+                id: status.id.to_owned(),
                 name: field(name, NAME_MAX)?,
                 problem,
+                is_uncreated: status.is_blank && problem != Problem::DiskGone,
+                has_tpm_key: status.has_tpm_key,
             })
         });
         Self::Read(unready.collect())
+    }
+
+    /// Names the failed volumes for which a boot with [`Feature::TpmLock`] waits.
+    ///
+    /// [`Feature::TpmLock`]: crate::common::version::Feature::TpmLock
+    pub fn boot_blocker(&self) -> Option<String> {
+        let Self::Read(unready) = self else {
+            return None;
+        };
+        let failed: Vec<String> = unready
+            .iter()
+            .filter(|volume| volume.stops_boot())
+            .map(Unready::describe)
+            .collect();
+        (!failed.is_empty()).then(|| {
+            format!(
+                "Talos starts no Pods before each volume with a TPM key has opened, and {}. Correct or remove that volume, which needs no reboot",
+                listed(&failed)
+            )
+        })
     }
 }
 
@@ -105,12 +125,18 @@ pub fn is_disk_gone(disk: &str, devices: &[String]) -> bool {
 }
 
 impl Unready {
+    /// Whether it has failed with a TPM key, so that a boot may wait for it without an end.
+    pub(crate) fn stops_boot(&self) -> bool {
+        self.has_tpm_key && matches!(self.problem, Problem::Failed(_))
+    }
+
     pub(crate) fn describe(&self) -> String {
         let name = &self.name;
         match self.problem {
             Problem::Pending => format!("volume {name} is not ready"),
             Problem::Failed(Some(why)) => format!("volume {name} has failed ({why})"),
             Problem::Failed(None) => format!("volume {name} has failed"),
+            Problem::AwaitsTpm => format!("volume {name} needs a reboot for its TPM key"),
             Problem::Missing => format!("volume {name} is missing"),
             Problem::DiskGone => format!("the disk of volume {name} is gone"),
         }

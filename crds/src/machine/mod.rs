@@ -1,6 +1,7 @@
 //! TalosMachine: a machine, named by its SMBIOS UUID.
 
 mod health;
+mod hosted;
 mod inherited;
 mod network;
 mod restarts;
@@ -11,6 +12,7 @@ pub use health::{
     ControllerFault, ControllerWarning, EXPLANATION_MAX, FailedChange, HealthState, MachineHealth,
     ServersRecord, Verdict,
 };
+pub use hosted::Hosted;
 pub use inherited::InheritedEffects;
 pub use network::{MachineAddressing, MachineNetwork, Route};
 pub use restarts::{RestartSeries, Restarts};

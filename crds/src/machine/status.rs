@@ -1,5 +1,6 @@
 //! The status of a TalosMachine.
 
+use super::Hosted;
 use super::inherited::Inherited;
 use super::{
     ControllerWarning, Delivery, EXPLANATION_MAX, FailedChange, MachineHealth, Restarts,
@@ -77,6 +78,9 @@ pub struct TalosMachineStatus {
     /// For a control plane: whether etcd has a partition of its own. If so, a restore of etcd wipes only that partition.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub has_etcd_partition: Option<bool>,
+    /// Virtual machines and Talos containers that the machine runs outside of Kubernetes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hosted: Option<Box<Hosted>>,
     /// Installer images that were specified for the machine or installed on it. Ichor uses them to detect whether you have changed the image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image_record: Option<Box<ImageRecord>>,
@@ -252,10 +256,18 @@ pub struct SettingsRecord {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64), inner(length(max = 256)))]
     pub unknown: Vec<String>,
-    /// Settings on the machine that Ichor has only learned since it kept them. Ichor removes such a setting only if the TalosCluster's spec.accept allows it. The list is cleared when the machine runs its declared configuration.
+    /// Settings that Ichor has only learned since it left them alone. They keep the value on the machine until a patch declares it, or the TalosCluster's spec.accept allows the change.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64), inner(length(max = 256)))]
     pub formerly_unknown: Vec<String>,
+    /// The changes of those settings that would make the machine follow the objects. They hold back no other change.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64))]
+    pub kept: Vec<RiskyChange>,
+    /// Contract with which Ichor has last rendered the configuration of the machine. While the cluster has a newer one, the machine waits for the patches in spec.contractPatches.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 16))]
+    pub contract: Option<String>,
     /// Oldest minor release of Talos that supports the machine's settings, such as v1.14. Unknown settings are not considered. Absent if every supported release will do.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 16))]

@@ -103,7 +103,7 @@ pub struct TalosOperationSpec {
     /// Lets a rollout run outside the maintenance windows of its cluster (default false). The rollout still waits for the health checks, and for other disruptive work on the cluster. Setting this field requires the RBAC verb "update" on the TalosCluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ignore_maintenance_windows: Option<bool>,
-    /// For an operation that wipes: the PVCs whose last copy it may destroy, as NAMESPACE/NAME, or "*" for all. The operation waits until you have listed all such PVCs. With the entry "unknown", it continues even if Ichor cannot read the cluster's PVCs. Changing the list requires the RBAC verb "wipe".
+    /// For an operation that wipes: the PVCs whose last copy it may destroy, as NAMESPACE/NAME, and the disks of virtual machines, as vm:NAME/DISK, or "*" for all. The operation waits until you have listed all such PVCs. With the entry "unknown", it continues even if Ichor cannot read the cluster's PVCs. Changing the list requires the RBAC verb "wipe".
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 1024), inner(length(min = 1, max = 317)))]
     pub confirm_data_loss: Vec<String>,

@@ -90,8 +90,8 @@ serviceSubnets:
 apiVersion: v1alpha1
 kind: KubeAPIServerCAConfig
 issuingCA:
-    cert: cGxhY2Vob2xkZXI=
-    key: cGxhY2Vob2xkZXI=
+    cert: placeholder
+    key: placeholder
 ---
 apiVersion: v1alpha1
 kind: KubePrismConfig
@@ -100,8 +100,8 @@ port: 7445
 apiVersion: v1alpha1
 kind: KubeAggregatorCAConfig
 issuingCA:
-    cert: cGxhY2Vob2xkZXI=
-    key: cGxhY2Vob2xkZXI=
+    cert: placeholder
+    key: placeholder
 ---
 apiVersion: v1alpha1
 kind: KubeAdmissionControlConfig

@@ -8,123 +8,18 @@ pub use exceptions::{Circumstances, Forbidden};
 use crate::check::node::NodeChanges;
 use crate::check::reject::{Rejection, rejections};
 use crate::config::Config;
-use crate::settings::sample::{CONTRACTS, default_config, sample};
-use crate::talos::schema::{OLDEST_MINOR, minor};
-use crate::{Error, Patch, merge::normalize, talos::schema};
+use crate::merge::normalize;
+use crate::settings::sample::{BySample, default_config, sample};
+use crate::talos::kinds::{self, Patches};
+use crate::talos::protected::{ARGUMENTS, MAIN, ROLE, SPECS};
+use crate::talos::releases::version::Minor;
+use crate::talos::schema;
+use crate::talos::schema::Merging;
+use crate::{Error, Patch};
 use serde_json::Value;
 use std::borrow::Borrow;
 use std::fmt;
-use std::sync::{LazyLock, OnceLock};
-
-/// Protected fields of the main document: keys, CAs, tokens, identity, and access to the Talos API.
-const MAIN: [&str; 16] = [
-    "machine.ca",
-    "machine.acceptedCAs",
-    "machine.token",
-    "machine.features.rbac",
-    "machine.features.apidCheckExtKeyUsage",
-    "machine.features.kubernetesTalosAPIAccess",
-    "cluster.id",
-    "cluster.secret",
-    "cluster.token",
-    "cluster.aescbcEncryptionSecret",
-    "cluster.secretboxEncryptionSecret",
-    "cluster.ca",
-    "cluster.acceptedCAs",
-    "cluster.aggregatorCA",
-    "cluster.serviceAccount",
-    "cluster.etcd.ca",
-];
-
-/// Documents that are protected as a whole.
-const DOCUMENTS: [&str; 7] = [
-    "DiscoveryIdentityConfig",
-    "EtcdCAConfig",
-    "KubeAPIServerCAConfig",
-    "KubeAggregatorCAConfig",
-    "KubeEtcdEncryptionConfig",
-    "KubeServiceAccountConfig",
-    "KubeTalosAPIAccessConfig",
-];
-
-/// Arguments that would replace a CA or key of a component, with the documents and fields that contain arguments.
-const ARGUMENTS: [(&str, &str, &[&str]); 8] = [
-    ("v1alpha1", "cluster.apiServer.extraArgs", &API_SERVER),
-    ("v1alpha1", "cluster.controllerManager.extraArgs", &MANAGER),
-    ("v1alpha1", "cluster.etcd.extraArgs", &ETCD),
-    ("v1alpha1", "machine.kubelet.extraArgs", &KUBELET),
-    ("EtcdMemberConfig", "extraArgs", &ETCD),
-    ("KubeAPIServerConfig", "extraArgs", &API_SERVER),
-    ("KubeControllerManagerConfig", "extraArgs", &MANAGER),
-    ("KubeletConfig", "extraArgs", &KUBELET),
-];
-const API_SERVER: [&str; 8] = [
-    "client-ca-file",
-    "encryption-provider-config",
-    "etcd-cafile",
-    "kubelet-certificate-authority",
-    "requestheader-client-ca-file",
-    "service-account-key-file",
-    "service-account-signing-key-file",
-    "token-auth-file",
-];
-const MANAGER: [&str; 4] = [
-    "cluster-signing-cert-file",
-    "cluster-signing-key-file",
-    "root-ca-file",
-    "service-account-private-key-file",
-];
-const ETCD: [&str; 2] = ["peer-trusted-ca-file", "trusted-ca-file"];
-const KUBELET: [&str; 2] = ["client-ca-file", "bootstrap-kubeconfig"];
-
-/// Fields that a spec of Ichor sets, by document, with the field of the spec. Admission checks the values there: the
-/// networks of a cluster with machines and the roles of machines are immutable, and the names of Nodes are unique.
-const SPECS: [(&str, &[&str], &str); 8] = [
-    (schema::MAIN, &["machine.type"], ROLE),
-    (
-        schema::MAIN,
-        &[
-            "cluster.network.dnsDomain",
-            "cluster.network.podSubnets",
-            "cluster.network.serviceSubnets",
-            "cluster.apiServer.extraArgs.service-cluster-ip-range",
-            "cluster.controllerManager.extraArgs.cluster-cidr",
-            "cluster.controllerManager.extraArgs.service-cluster-ip-range",
-        ],
-        NETWORK,
-    ),
-    (
-        "KubeNetworkConfig",
-        &["dnsDomain", "podSubnets", "serviceSubnets"],
-        NETWORK,
-    ),
-    (
-        "KubeAPIServerConfig",
-        &["extraArgs.service-cluster-ip-range"],
-        NETWORK,
-    ),
-    (
-        "KubeControllerManagerConfig",
-        &[
-            "extraArgs.cluster-cidr",
-            "extraArgs.service-cluster-ip-range",
-        ],
-        NETWORK,
-    ),
-    (
-        schema::MAIN,
-        &[
-            "machine.network.hostname",
-            "machine.kubelet.extraArgs.hostname-override",
-        ],
-        HOSTNAME,
-    ),
-    ("HostnameConfig", &["hostname"], HOSTNAME),
-    ("KubeletConfig", &["extraArgs.hostname-override"], HOSTNAME),
-];
-const NETWORK: &str = "spec.network of the TalosCluster";
-const HOSTNAME: &str = "spec.hostname of the TalosMachine";
-const ROLE: &str = "spec.role of the TalosMachine";
+use std::sync::LazyLock;
 
 /// The protected fields that differ between two configurations.
 pub fn protected_changes(before: &Config, after: &Config) -> Vec<&'static Protected> {
@@ -132,9 +27,9 @@ pub fn protected_changes(before: &Config, after: &Config) -> Vec<&'static Protec
 }
 
 /// Whether a path in a document is in a field for identity, credentials or trust.
-pub(crate) fn covers(kind: &str, path: &[&str]) -> bool {
+pub(crate) fn covers(kind: &str, path: &[String]) -> bool {
     PROTECTED.iter().any(|field| {
-        let parts: Vec<&str> = field.parts().collect();
+        let parts: Vec<String> = field.parts().map(str::to_owned).collect();
         field.spec.is_none() && field.kind == kind && path.starts_with(&parts)
     })
 }
@@ -174,8 +69,8 @@ impl Trial {
 impl Patch {
     /// Applies the patch to a representative configuration (such as a [`sample`](crate::sample())), and returns the
     /// problems of the result. Like a render, it skips deletions of values that do not exist.
-    pub fn try_on(&self, base: &Config) -> Result<Trial, Error> {
-        self.try_with(base, &Baseline::of(base))
+    pub fn try_on(&self, base: &Config, merging: Merging) -> Result<Trial, Error> {
+        self.try_with(base, merging, &Baseline::of(base))
     }
 
     /// Like [`Self::try_on`] with the [`sample`](crate::sample()) of a contract, which is prepared only once. `None` if the
@@ -185,11 +80,11 @@ impl Patch {
         contract: &str,
         control_plane: bool,
     ) -> Option<Result<Trial, Error>> {
-        let version = minor(contract)?;
-        let base = default_config(version, control_plane)?;
-        let roles = BASELINES.get(version.checked_sub(OLDEST_MINOR)?)?;
-        let baseline = roles.get(usize::from(control_plane))?;
-        Some(self.try_with(base, baseline.get_or_init(|| Baseline::of(base))))
+        static BASELINES: BySample<Baseline> = BySample::new();
+        let release = Minor::of_contract(contract)?;
+        let base = default_config(release, control_plane)?;
+        let baseline = BASELINES.get_or_init(release, control_plane, || Baseline::of(base))?;
+        Some(self.try_with(base, Merging::of(contract), baseline))
     }
 
     /// Like [`Self::try_on_sample`]. A patch that fails alone is tried after the `earlier` ones, because it may change
@@ -204,18 +99,26 @@ impl Patch {
         if alone.as_ref().is_ok_and(|it| it.rejections.is_empty()) {
             return Some(alone);
         }
+        let merging = Merging::of(contract);
         let base = earlier
             .into_iter()
             .fold(sample(contract, control_plane)?, |base, patch| {
-                let changed = patch.borrow().change(base.clone(), &mut Vec::new());
+                let changed = patch
+                    .borrow()
+                    .change(base.clone(), merging, &mut Vec::new());
                 changed.unwrap_or(base)
             });
-        Some(self.try_on(&base))
+        Some(self.try_on(&base, merging))
     }
 
-    fn try_with(&self, base: &Config, baseline: &Baseline) -> Result<Trial, Error> {
+    fn try_with(
+        &self,
+        base: &Config,
+        merging: Merging,
+        baseline: &Baseline,
+    ) -> Result<Trial, Error> {
         let mut missing = Vec::new();
-        let result = self.change(base.clone(), &mut missing)?;
+        let result = self.change(base.clone(), merging, &mut missing)?;
         let rejections = rejections(base, &result);
         let node = NodeChanges::between(base, &result);
         let trusted = Trusted::of(&result);
@@ -232,7 +135,7 @@ impl Patch {
         }
         // The patch may test or move values that only the other configuration lacks. That it fails is not a change.
         let mut assigned = Vec::new();
-        if let Ok(result) = self.change(baseline.other.clone(), &mut Vec::new()) {
+        if let Ok(result) = self.change(baseline.other.clone(), merging, &mut Vec::new()) {
             let other = Trusted::of(&result);
             let changes = baseline.other_trusted.changes(&other).into_iter();
             let new: Vec<_> = changes.filter(|it| !protected.contains(it)).collect();
@@ -282,10 +185,6 @@ impl Baseline {
     }
 }
 
-/// The baselines of the samples, by contract and role.
-static BASELINES: [[OnceLock<Baseline>; 2]; CONTRACTS.len()] =
-    [const { [OnceLock::new(), OnceLock::new()] }; CONTRACTS.len()];
-
 /// Every protected field.
 static PROTECTED: LazyLock<Vec<Protected>> = LazyLock::new(|| {
     let field = |kind, path, spec| Protected { kind, path, spec };
@@ -294,7 +193,10 @@ static PROTECTED: LazyLock<Vec<Protected>> = LazyLock::new(|| {
         let paths = names.iter().map(move |name| format!("{path}.{name}"));
         paths.map(move |path| field(kind, path, None))
     });
-    let documents = DOCUMENTS.map(|kind| field(kind, String::new(), None));
+    let documents = kinds::ROWS
+        .iter()
+        .filter(|row| row.patches != Patches::Allowed)
+        .map(|row| field(row.kind, String::new(), None));
     let specs = SPECS.iter().flat_map(|(kind, paths, spec)| {
         let paths = paths.iter().map(|path| (*path).to_owned());
         paths.map(move |path| field(kind, path, Some(*spec)))

@@ -1,10 +1,6 @@
 //! Finds reasons why Talos would reject a whole configuration, or could not boot or use it [check-the-render]. The
 //! modules have the rules for values. This file has those for documents: a setting in both the main document and a
 //! separate one, or a control plane document on a worker.
-//!
-//! Based on Talos v1.14.0-beta.1: `pkg/machinery/config/container/validate.go` calls the method
-//! `V1Alpha1ConflictValidate` of each document and lists the kinds with `ControlplaneOnlyDocument`. The Go types for
-//! `tests/go/oracle` end at 1.13, so these tables contain the source files.
 
 mod addresses;
 mod authentication;
@@ -18,6 +14,7 @@ mod machine;
 mod mirrors;
 mod reach;
 mod subnets;
+mod types;
 mod values;
 mod volumes;
 
@@ -27,9 +24,13 @@ pub use subnets::subnet_problems;
 pub use values::DENIED_API_SERVER_ARGUMENTS;
 pub use volumes::{size_in_bytes, size_problem};
 
+use crate::Allowed;
 use crate::config::{Config, Document};
+use crate::merge::normalize;
 use crate::settings::network::items;
-use crate::{Allowed, merge::normalize};
+use crate::talos::replaced::When::{self, NotEmpty, True, Written};
+use crate::talos::replaced::{BOTH, RESOLVER_HOST_DNS, VOLUME_EPHEMERAL, VOLUME_STATE};
+use crate::talos::schema;
 use ichor_crds::text::quoted;
 use serde_json::Value;
 use std::cell::OnceCell;
@@ -110,8 +111,9 @@ pub fn findings_allowing(config: &Config, allowed: &Allowed) -> Vec<Finding> {
         labels::check(document, &mut found);
         machine::check(document, is_worker, &mut found);
         subnets::check(document, &mut found);
-        volumes::check(document, allowed, &mut found);
+        volumes::check(document, &mut found);
         addresses::check(document, is_worker, &mut found);
+        types::check(document, allowed, &mut found);
         values::check(document, allowed, &mut found);
     }
     combinations::check(config, is_worker, &mut found);
@@ -130,7 +132,7 @@ pub fn repeated_items(config: &Config) -> Vec<Finding> {
     {
         containerd::check(document, &mut found);
         exemptions::check(document, &mut found);
-        volumes::check(document, &Allowed::default(), &mut found);
+        volumes::check(document, &mut found);
     }
     found.retain(|finding| finding.weight == Weight::Dependent);
     found
@@ -192,223 +194,6 @@ pub enum Rejection {
     },
 }
 
-/// When a field conflicts with its document.
-#[derive(Clone, Copy)]
-enum When {
-    /// When it exists, even if it is empty.
-    Written,
-    /// When it exists and is not empty.
-    NotEmpty,
-    /// When it is true.
-    True,
-}
-use When::{NotEmpty, True, Written};
-
-/// Kinds of documents with the conflicting fields of the main document, and the source file below
-/// `pkg/machinery/config/types`.
-const BOTH: &[(&str, When, &[&str])] = &[
-    // block/volume_config.go
-    (
-        VOLUME_STATE,
-        Written,
-        &["machine.systemDiskEncryption.state"],
-    ),
-    (
-        VOLUME_EPHEMERAL,
-        Written,
-        &["machine.systemDiskEncryption.ephemeral"],
-    ),
-    // cluster/discovery_identity.go
-    (
-        "DiscoveryIdentityConfig",
-        NotEmpty,
-        &["cluster.id", "cluster.secret"],
-    ),
-    // cluster/discovery_service.go
-    ("DiscoveryServiceConfig", Written, &["cluster.discovery"]),
-    // cri/base_runtime_spec.go
-    (
-        "CRIBaseRuntimeSpecConfig",
-        Written,
-        &["machine.baseRuntimeSpecOverrides"],
-    ),
-    // cri/image_cache.go
-    (
-        "ImageCacheConfig",
-        Written,
-        &["machine.features.imageCache"],
-    ),
-    // etcd/ca.go and etcd/member.go, v1.15. A render moves the CA.
-    ("EtcdCAConfig", NotEmpty, ETCD_SETTINGS),
-    ("EtcdMemberConfig", NotEmpty, ETCD_SETTINGS),
-    // k8s/admission_control.go
-    (
-        "KubeAdmissionControlConfig",
-        NotEmpty,
-        &["cluster.apiServer.admissionControl"],
-    ),
-    // k8s/aggregator_ca.go
-    ("KubeAggregatorCAConfig", Written, &["cluster.aggregatorCA"]),
-    // k8s/apiserver.go
-    ("KubeAPIServerConfig", Written, &["cluster.apiServer"]),
-    (
-        "KubeAPIServerConfig",
-        NotEmpty,
-        &["cluster.controlPlane.localAPIServerPort"],
-    ),
-    // k8s/apiserver_ca.go
-    ("KubeAPIServerCAConfig", Written, &["cluster.ca"]),
-    // k8s/audit_policy.go
-    (
-        "KubeAuditPolicyConfig",
-        NotEmpty,
-        &["cluster.apiServer.auditPolicy"],
-    ),
-    // k8s/authorization.go checks admissionControl; authorizationConfig is a part of cluster.apiServer
-    (
-        "KubeAuthorizerConfig",
-        NotEmpty,
-        &["cluster.apiServer.admissionControl"],
-    ),
-    // k8s/cluster.go
-    ("KubeClusterConfig", NotEmpty, &["cluster.clusterName"]),
-    (
-        "KubeClusterConfig",
-        Written,
-        &["cluster.controlPlane.endpoint"],
-    ),
-    // k8s/controller_manager.go
-    (
-        "KubeControllerManagerConfig",
-        Written,
-        &[
-            "cluster.controllerManager",
-            "machine.controlPlane.controllerManager",
-        ],
-    ),
-    // k8s/coredns.go
-    ("KubeCoreDNSConfig", Written, &["cluster.coreDNS"]),
-    // k8s/credential_provider.go
-    (
-        "KubeCredentialProviderConfig",
-        Written,
-        &["machine.kubelet"],
-    ),
-    // k8s/etcd_encryption.go
-    (
-        "KubeEtcdEncryptionConfig",
-        NotEmpty,
-        &[
-            "cluster.aescbcEncryptionSecret",
-            "cluster.secretboxEncryptionSecret",
-        ],
-    ),
-    // k8s/flannel.go
-    ("KubeFlannelCNIConfig", Written, &["cluster.network"]),
-    // k8s/kubelet.go
-    ("KubeletConfig", Written, &["machine.kubelet"]),
-    // k8s/kubeprism.go
-    ("KubePrismConfig", Written, &["machine.features.kubePrism"]),
-    // k8s/network.go
-    ("KubeNetworkConfig", Written, &["cluster.network"]),
-    // k8s/node.go
-    (
-        "KubeNodeConfig",
-        Written,
-        &[
-            "cluster.allowSchedulingOnControlPlanes",
-            "cluster.allowSchedulingOnMasters",
-            "machine.kubelet.nodeIP",
-            "machine.kubelet.registerWithFQDN",
-            "machine.kubelet.skipNodeRegistration",
-            "machine.nodeAnnotations",
-            "machine.nodeLabels",
-            "machine.nodeTaints",
-        ],
-    ),
-    // k8s/proxy.go
-    ("KubeProxyConfig", Written, &["cluster.proxy"]),
-    // k8s/scheduler.go
-    (
-        "KubeSchedulerConfig",
-        Written,
-        &["cluster.scheduler", "machine.controlPlane.scheduler"],
-    ),
-    // k8s/service_account.go
-    (
-        "KubeServiceAccountConfig",
-        Written,
-        &["cluster.serviceAccount"],
-    ),
-    // k8s/talos_api_access.go
-    (
-        "KubeTalosAPIAccessConfig",
-        Written,
-        &["machine.features.kubernetesTalosAPIAccess"],
-    ),
-    // network/hostname.go
-    ("HostnameConfig", NotEmpty, &["machine.network.hostname"]),
-    ("HostnameConfig", True, &["machine.features.stableHostname"]),
-    // network/kubespan.go
-    ("KubeSpanConfig", Written, &["machine.network.kubespan"]),
-    // network/resolver.go
-    (
-        "ResolverConfig",
-        Written,
-        &["machine.network.searchDomains"],
-    ),
-    ("ResolverConfig", NotEmpty, &["machine.network.nameservers"]),
-    (
-        "ResolverConfig",
-        True,
-        &["machine.network.disableSearchDomain"],
-    ),
-    (RESOLVER_HOST_DNS, Written, &["machine.features.hostDNS"]),
-    // network/time_sync.go
-    ("TimeSyncConfig", True, &["machine.time.disabled"]),
-    (
-        "TimeSyncConfig",
-        NotEmpty,
-        &["machine.time.bootTimeout", "machine.time.servers"],
-    ),
-    // runtime/unattended_install.go
-    ("UnattendedInstallConfig", Written, &["machine.install"]),
-];
-
-const ETCD_SETTINGS: &[&str] = &[
-    "cluster.etcd.advertisedSubnets",
-    "cluster.etcd.extraArgs",
-    "cluster.etcd.image",
-    "cluster.etcd.listenSubnets",
-    "cluster.etcd.subnet",
-];
-
-/// Documents that conflict only if they have certain fields.
-const RESOLVER_HOST_DNS: &str = "ResolverConfig with hostDNS";
-const VOLUME_STATE: &str = "VolumeConfig STATE with encryption";
-const VOLUME_EPHEMERAL: &str = "VolumeConfig EPHEMERAL with encryption";
-
-/// Kinds with `ControlplaneOnlyDocument`, in `etcd` and `k8s` of `pkg/machinery/config/types`.
-pub(crate) const CONTROL_PLANE_ONLY: [&str; 17] = [
-    "EtcdCAConfig",
-    "EtcdMemberConfig",
-    "KubeAPIServerConfig",
-    "KubeAdmissionControlConfig",
-    "KubeAggregatorCAConfig",
-    "KubeAuditPolicyConfig",
-    "KubeAuthenticationConfig",
-    "KubeAuthenticationWebhookConfig",
-    "KubeAuthorizerConfig",
-    "KubeControllerManagerConfig",
-    "KubeCoreDNSConfig",
-    "KubeEtcdEncryptionConfig",
-    "KubeFlannelCNIConfig",
-    "KubeProxyConfig",
-    "KubeSchedulerConfig",
-    "KubeServiceAccountConfig",
-    "KubeTalosAPIAccessConfig",
-];
-
 /// The reasons to reject `after` that do not apply to `before`.
 pub(crate) fn rejections(before: &Config, after: &Config) -> Vec<Rejection> {
     let known = Parts::of(before);
@@ -431,7 +216,7 @@ impl<'a> Parts<'a> {
         let main = config.documents().iter().find(|it| it.id.is_main());
         let kinds: BTreeSet<&str> = config.documents().iter().map(Document::kind).collect();
         let tables = BOTH.iter().map(|(kind, ..)| *kind);
-        let tables = tables.chain(CONTROL_PLANE_ONLY);
+        let tables = tables.chain(schema::control_plane_kinds());
         let mut documents: BTreeSet<&'static str> =
             tables.filter(|it| kinds.contains(it)).collect();
         documents.extend(config.documents().iter().filter_map(in_part));
@@ -453,8 +238,8 @@ impl<'a> Parts<'a> {
             })
         });
         let worker = self.is_worker();
-        let only = CONTROL_PLANE_ONLY.iter();
-        let only = only.filter(|document| worker && self.documents.contains(*document));
+        let only = schema::control_plane_kinds()
+            .filter(|document| worker && self.documents.contains(document));
         both.chain(only.map(|document| Rejection::ControlPlaneOnly { document }))
             .collect()
     }
@@ -552,9 +337,6 @@ mod tests {
     /// A misspelled name would never match.
     #[test]
     fn every_kind_and_field_of_the_tables_exists() {
-        for kind in CONTROL_PLANE_ONLY {
-            assert!(schema::kind(kind).is_some(), "{kind}");
-        }
         for (document, _, fields) in BOTH {
             let kind = document.split(' ').next().and_then(schema::kind);
             assert!(kind.is_some(), "{document}");

@@ -1,7 +1,7 @@
 //! Hides the values of patches that come from Secrets, even in fields that are normally shown
 //! [never-show-secrets].
 
-use crate::compare::derive::secret;
+use crate::compare::secret;
 use crate::settings::network::address;
 use crate::{Error, Patch, Secrets, Typos};
 use ichor_crds::ALLOW_UNKNOWN;

@@ -4,12 +4,17 @@ mod mask;
 mod named;
 
 use crate::compare::conceal::{Concealed, HIDDEN};
-use crate::compare::derive::secret;
+use crate::compare::lists;
+use crate::compare::secret;
+use crate::compare::unknown;
 use crate::config::{Config, Document, Id};
+use crate::merge::normalize;
 use crate::parse::decode::below;
-use crate::talos::effects::{self, Effect};
+use crate::talos::features::Feature;
+use crate::talos::kinds::effects::{self, Effect};
+use crate::talos::kinds::{self, Texts};
+use crate::talos::redacted;
 use crate::talos::schema::{self, Type};
-use crate::{compare::lists, compare::unknown, merge::normalize};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use ichor_crds::text::bounded;
@@ -33,8 +38,8 @@ pub struct Difference {
     /// When the rendered value takes effect on a machine that runs the current configuration. A comparison gives the
     /// greatest effect in any version of Talos.
     pub effect: Effect,
-    /// Whether Talos applies it at once from 1.14 on.
-    pub is_live_since_1_14: bool,
+    /// The feature with which a newer Talos applies it at once.
+    pub live_since: Option<Feature>,
     /// Names the edited file or kernel module, and says if only white space differs, or only a duplicate is removed. Only
     /// [`Concealed::diff_by_name`] sets it.
     pub note: Option<String>,
@@ -169,7 +174,7 @@ fn add(found: &mut Vec<Difference>, difference: Difference) {
         found.push(difference);
     } else if let Some(last) = found.last_mut() {
         last.effect = last.effect.max(difference.effect);
-        last.is_live_since_1_14 = false;
+        last.live_since = None;
     }
 }
 
@@ -188,13 +193,18 @@ fn whole(document: &Document, added: bool) -> Difference {
         new,
         Place::top(document),
     );
+    let features: Option<Vec<Feature>> = found
+        .iter()
+        .filter(|difference| difference.effect != Effect::Immediate)
+        .map(|difference| difference.live_since)
+        .collect();
     Difference {
         path: bounded(&format!("document {}", document.id), 512),
         current: old.map(|_| PRESENT.to_owned()),
         rendered: new.map(|_| PRESENT.to_owned()),
         effect: effect(&found),
         note: None,
-        is_live_since_1_14: false,
+        live_since: features.and_then(|features| features.into_iter().max_by_key(|it| it.since())),
     }
 }
 
@@ -229,22 +239,9 @@ fn settings_of(document: &Document) -> Value {
 
 const PRESENT: &str = "(present)";
 
-/// Kinds and fields whose texts are shown, including everything below them. They contain no secrets, and neither may a
-/// field of the same name in any other document. All other texts are hidden.
-const SHOWN: [&str; 42] = [
-    "DHCPv4Config",
-    "HostnameConfig",
-    "KubeClusterConfig",
-    "KubeNetworkConfig",
-    "KubeNodeConfig",
-    "Layer2VIPConfig",
-    "LinkAliasConfig",
-    "LinkConfig",
-    "NetworkDefaultActionConfig",
-    "NetworkRuleConfig",
-    "SysctlConfig",
-    "UnattendedInstallConfig",
-    "VLANConfig",
+/// Fields whose texts are shown, including everything below them. They contain no secrets in any document. All other texts
+/// are hidden, unless the row of their kind shows them.
+const SHOWN: [&str; 32] = [
     "addresses",
     "allowedRoles",
     "certExtraSANs",
@@ -260,6 +257,7 @@ const SHOWN: [&str; 42] = [
     "hostname",
     "image",
     "interface",
+    "logLevel",
     "maxSize",
     "minSize",
     "nameservers",
@@ -267,7 +265,9 @@ const SHOWN: [&str; 42] = [
     "nodeTaints",
     "podSubnets",
     "registerWithTaints",
+    "reserved",
     "routes",
+    "scope",
     "servers",
     "serviceSubnets",
     "sysctls",
@@ -300,7 +300,9 @@ fn compare_documents(
     let [before, after] = [old, new].map(|it| Some(normalize::of(it)).filter(|it| !it.is_null()));
     let mut comparison = Comparison::of(new, concealed, found);
     comparison.pairing = pairing;
-    comparison.compare(before.as_ref(), after.as_ref(), Place::top(new));
+    let mut top = Place::top(new);
+    top.secret_field = top.secret_field.or(Place::top(old).secret_field);
+    comparison.compare(before.as_ref(), after.as_ref(), top);
 }
 
 /// Compares the values of one document.
@@ -316,7 +318,7 @@ struct Comparison<'a> {
 /// The place of a value in its document.
 struct Place {
     path: String,
-    /// Its type; `None` for an unknown setting.
+    /// Its type; `None` for an unknown setting, and for one whose keys are secret.
     ty: Option<&'static Type>,
     /// Whether its texts are shown.
     shown: bool,
@@ -326,22 +328,35 @@ struct Place {
     effect: Option<Effect>,
     /// The path to show instead, if the key may be secret.
     hidden_path: Option<String>,
+    /// A field below it in which even the keys are secret.
+    secret_field: Option<&'static str>,
 }
 
 impl Place {
     fn top(document: &Document) -> Self {
         Self {
+            secret_field: redacted::switched_field(&document.value),
+            ..Self::of(&document.id)
+        }
+    }
+
+    fn of(document: &Id) -> Self {
+        Self {
             path: String::new(),
             ty: document.kind_entry().map(|kind| &kind.ty),
-            shown: is_shown(document.kind()),
+            shown: kinds::of(&document.kind).is_some_and(|row| row.texts == Texts::Shown),
             is_credential: false,
             effect: None,
             hidden_path: None,
+            secret_field: None,
         }
     }
 
     fn field(&self, key: &str) -> Self {
-        let ty = self.ty.and_then(|ty| ty.field(key));
+        let ty = self
+            .ty
+            .and_then(|ty| ty.field(key))
+            .filter(|_| self.secret_field != Some(key));
         Self {
             path: below(&self.path, key),
             ty,
@@ -349,6 +364,7 @@ impl Place {
             is_credential: self.is_credential || secret::is_hidden_in_preview(key),
             effect: self.effect,
             hidden_path: None,
+            secret_field: None,
         }
     }
 
@@ -450,7 +466,7 @@ impl<'a> Comparison<'a> {
             path,
             effect: place.effect.unwrap_or_else(setting),
             note: None,
-            is_live_since_1_14: effects::is_live_since_1_14(self.kind, &place.path),
+            live_since: effects::live_since(self.kind, &place.path),
         };
         add(self.found, difference);
     }

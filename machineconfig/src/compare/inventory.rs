@@ -7,9 +7,10 @@
 mod tags;
 
 use crate::config::{Config, Document, Id};
+use crate::merge::normalize;
+use crate::merge::values as merge;
 use crate::settings::component::{Component, at_version};
 use crate::talos::schema::{self, Type};
-use crate::{merge::normalize, merge::values};
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 use std::collections::{BTreeMap, HashMap};
@@ -257,7 +258,7 @@ impl InventoryBuilder {
         for element in elements {
             let mut element = element.clone();
             element.sort_all_objects();
-            let key = keyed.and_then(|keyed| values::keys(keyed, &element).next());
+            let key = keyed.and_then(|keyed| merge::keys(keyed, &element).next());
             let text = match &key {
                 Some((_, key)) => key.clone(),
                 None => element.to_string(),

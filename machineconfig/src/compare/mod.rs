@@ -5,4 +5,5 @@ pub(crate) mod derive;
 pub(crate) mod diff;
 pub(crate) mod inventory;
 pub(crate) mod lists;
+pub(crate) mod secret;
 pub(crate) mod unknown;

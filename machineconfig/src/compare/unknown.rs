@@ -7,10 +7,12 @@
 use crate::check::protect;
 use crate::compare::conceal::HIDDEN;
 use crate::config::{Config, Document, Id};
-use crate::merge::normalize::{known_part, retain_unknown};
-use crate::parse::allowed::{Allowed, without_indices};
+use crate::merge::normalize::{retain_unknown, strip};
+use crate::parse::allowed::Allowed;
 use crate::parse::decode::below;
-use crate::talos::schema::{self, OLDEST_MINOR, Type};
+use crate::talos::features::{Since, needed_by_value};
+use crate::talos::releases::version::{Minor, OLDEST_TALOS};
+use crate::talos::schema::{self, Type};
 use serde_json::{Map, Value};
 use std::collections::HashSet;
 use std::fmt;
@@ -26,14 +28,6 @@ impl Allowed {
         });
         allowed
     }
-}
-
-/// Whether the path of a [`Difference`](crate::Difference) is at or below the path of a setting
-/// from [`Config::unknown_settings`] or [`Config::newer_settings`].
-pub fn is_in_setting(difference: &str, setting: &str) -> bool {
-    let path = without_indices(difference);
-    let rest = path.strip_prefix(setting);
-    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
 }
 
 /// A document of an unknown kind, or an unknown field. `Debug` does not show its value.
@@ -65,14 +59,18 @@ impl Config {
         found
     }
 
-    /// Returns the known settings that the oldest supported Talos lacks. Each has the minor version
+    /// Returns the known settings that the oldest supported Talos lacks. Each has the release
     /// that introduced the setting, and its path.
-    pub fn newer_settings(&self) -> Vec<(usize, String)> {
+    pub fn newer_settings(&self) -> Vec<(Since, String)> {
         let mut found = Vec::new();
         for document in &self.documents {
             visit(document, &mut |path, introduced_in, _| {
-                found.extend(introduced_in.map(|minor| (minor, path)));
+                found.extend(introduced_in.map(|minor| (Since { minor, patch: 0 }, path)));
             });
+            found
+                .extend(needed_by_value(document.value()).map(|(field, feature)| {
+                    (feature.since(), below(&document.id.prefix(), field))
+                }));
         }
         found
     }
@@ -83,22 +81,51 @@ impl Config {
     /// An unknown field is not copied if its document, list item or map entry was removed, or if it
     /// is inside a protected field. Its loss then shows up as a difference.
     #[must_use]
-    pub fn keep_unknown(mut self, current: &Self) -> Self {
+    pub fn keep_unknown(self, current: &Self) -> Self {
+        self.keep_settings(current, &[])
+    }
+
+    /// Like [`Self::keep_unknown`], but also treats the settings at these paths as unknown. Where the
+    /// two configurations differ only in whether such a setting is empty or missing, the result
+    /// follows `current`, too.
+    #[must_use]
+    pub fn keep_settings(mut self, current: &Self, paths: &[String]) -> Self {
         for old in &current.documents {
             let new = self.documents.iter_mut().find(|new| new.id == old.id);
+            // A setting cannot stay without its document.
+            let is_kept = || {
+                let (whole, inside) = (format!("document {}", old.id), old.id.prefix());
+                paths
+                    .iter()
+                    .any(|path| *path == whole || path.starts_with(&inside))
+            };
             match (old.kind_entry(), new) {
                 (Some(kind), Some(new)) => {
                     let mut copier = UnknownFieldCopier {
-                        kind: old.kind(),
+                        document: &old.id,
+                        kept: paths,
                         path: Vec::new(),
                     };
                     copier.copy_unknown(&kind.ty, &old.value, &mut new.value);
                 }
                 (None, None) => self.documents.push(old.clone()),
+                (Some(_), None) if is_kept() => self.documents.push(old.clone()),
                 (Some(_), None) | (None, Some(_)) => {}
             }
         }
         self
+    }
+
+    /// Returns the paths of the settings that are empty, where that differs from being missing. An
+    /// example is an empty list of search domains, which switches off those from DHCP.
+    pub fn empty_settings(&self) -> Vec<String> {
+        let mut found = Vec::new();
+        for document in &self.documents {
+            if let Some(kind) = document.kind_entry() {
+                find_empty(&kind.ty, &document.value, &document.id.prefix(), &mut found);
+            }
+        }
+        found
     }
 
     /// Replaces the value of each unknown setting with `(hidden)`.
@@ -121,13 +148,13 @@ impl Config {
 
 /// A callback that receives the path of a setting, the minor version of Talos that introduced the
 /// setting (`None` for an unknown setting), and its value.
-type Visitor<'a, 'v> = &'v mut dyn FnMut(String, Option<usize>, &'a Value);
+type Visitor<'a, 'v> = &'v mut dyn FnMut(String, Option<Minor>, &'a Value);
 
 /// Visits the settings that are unknown, or newer than the oldest supported Talos.
 fn visit<'a>(document: &'a Document, visitor: Visitor<'a, '_>) {
     let kind = document.kind_entry();
-    let since = kind.map(|kind| kind.since);
-    if since != Some(OLDEST_MINOR) {
+    let since = kind.map(|kind| kind.origin.since);
+    if since != Some(OLDEST_TALOS) {
         visitor(format!("document {}", document.id), since, &document.value);
     }
     if let Some(kind) = kind {
@@ -149,7 +176,7 @@ fn visit_value<'a>(
     for (key, inner) in value.as_object().into_iter().flatten() {
         path.push(key);
         let since = ty.field(key).map(|_| ty.since(key));
-        if since != Some(OLDEST_MINOR) {
+        if since != Some(OLDEST_TALOS) {
             let whole = path.iter().fold(id.prefix(), |all, key| below(&all, key));
             visitor(whole, since, inner);
         }
@@ -160,14 +187,59 @@ fn visit_value<'a>(
     }
 }
 
-/// Copies the unknown fields from the old version of a document into the new version.
-struct UnknownFieldCopier<'a> {
-    kind: &'a str,
-    path: Vec<&'a str>,
+fn find_empty(ty: &'static Type, value: &Value, path: &str, found: &mut Vec<String>) {
+    for (key, inner) in value.as_object().into_iter().flatten() {
+        if is_empty_setting(ty, key, inner) {
+            found.push(below(path, key));
+        } else if let Some(ty) = ty.field(key).filter(|ty| ty.is_struct()) {
+            find_empty(ty, inner, &below(path, key), found);
+        }
+    }
 }
 
-impl<'a> UnknownFieldCopier<'a> {
-    fn copy_unknown(&mut self, ty: &'static Type, old: &'a Value, new: &mut Value) {
+/// Whether the value of a field is empty, and means something else than a missing one.
+fn is_empty_setting(parent: &'static Type, key: &str, value: &Value) -> bool {
+    let Type::Struct(name) = parent.without_pointer() else {
+        return false;
+    };
+    let field = schema::fields(name).get(key);
+    field.is_some_and(|field| field.keeps_empty && strip(&field.ty, value).is_none())
+}
+
+/// Copies the unknown fields from the old version of a document into the new version.
+struct UnknownFieldCopier<'a> {
+    document: &'a Id,
+    /// The paths of known settings that count as unknown.
+    kept: &'a [String],
+    path: Vec<String>,
+}
+
+impl UnknownFieldCopier<'_> {
+    /// Whether the current path is among those to keep.
+    fn is_kept(&self) -> bool {
+        let whole = || {
+            self.path
+                .iter()
+                .fold(self.document.prefix(), |all, key| below(&all, key))
+        };
+        !self.kept.is_empty() && self.kept.contains(&whole())
+    }
+
+    /// Calls `step` with the path of a field, and with its type unless it counts as unknown.
+    fn in_field<T>(
+        &mut self,
+        parent: &'static Type,
+        key: &str,
+        step: impl FnOnce(&mut Self, Option<&'static Type>) -> T,
+    ) -> T {
+        self.path.push(key.to_owned());
+        let ty = parent.field(key).filter(|_| !self.is_kept());
+        let result = step(self, ty);
+        self.path.pop();
+        result
+    }
+
+    fn copy_unknown(&mut self, ty: &'static Type, old: &Value, new: &mut Value) {
         if *old == *new {
             return;
         }
@@ -182,33 +254,47 @@ impl<'a> UnknownFieldCopier<'a> {
     fn copy_in_fields(
         &mut self,
         ty: &'static Type,
-        old: &'a Map<String, Value>,
+        old: &Map<String, Value>,
         new: &mut Map<String, Value>,
     ) {
         for (key, value) in old {
-            self.path.push(key);
-            match (ty.field(key), new.get_mut(key)) {
-                (Some(inner), Some(new)) => self.copy_unknown(inner, value, new),
+            self.in_field(ty, key, |copier, inner| match (inner, new.get_mut(key)) {
+                (Some(inner), Some(new)) => copier.copy_unknown(inner, value, new),
                 (Some(inner), None) if ty.is_struct() && inner.is_struct() => {
                     let mut parent = Value::Object(Map::new());
-                    self.copy_unknown(inner, value, &mut parent);
+                    copier.copy_unknown(inner, value, &mut parent);
                     if parent.as_object().is_some_and(|kept| !kept.is_empty()) {
                         new.insert(key.clone(), parent);
                     }
                 }
-                (None, None) if !protect::covers(self.kind, &self.path) => {
+                (None, None) if !protect::covers(&copier.document.kind, &copier.path) => {
                     new.insert(key.clone(), value.clone());
                 }
                 (Some(_) | None, None) | (None, Some(_)) => {}
-            }
-            self.path.pop();
+            });
         }
+        if !self.kept.is_empty() {
+            new.retain(|key, value| old.contains_key(key) || !self.remove_empty(ty, key, value));
+        }
+    }
+
+    /// Removes the empty settings to keep from a field that the old version lacks. Returns whether
+    /// nothing else is in the field.
+    fn remove_empty(&mut self, parent: &'static Type, key: &str, value: &mut Value) -> bool {
+        self.in_field(parent, key, |copier, ty| match (ty, value) {
+            (None, value) => is_empty_setting(parent, key, value),
+            (Some(ty), Value::Object(fields)) if !fields.is_empty() => {
+                fields.retain(|key, inner| !copier.remove_empty(ty, key, inner));
+                fields.is_empty()
+            }
+            (Some(_), _) => false,
+        })
     }
 
     /// Copies the unknown fields of each old list item into the matching new item. Two items match
     /// if all their known fields are equal. Failing that, they match by their merge key or their
     /// name.
-    fn copy_in_items(&mut self, list: &'static Type, old: &'a [Value], new: &mut [Value]) {
+    fn copy_in_items(&mut self, list: &'static Type, old: &[Value], new: &mut [Value]) {
         let ty = list.item();
         let keys: Vec<&str> = match list {
             Type::Keyed(name) => schema::keyed(name).map_or_else(Vec::new, |keyed| {
@@ -219,10 +305,13 @@ impl<'a> UnknownFieldCopier<'a> {
         // The known fields of each new item. Most lists never need them, so compute them lazily.
         let mut known: Option<Vec<Value>> = None;
         let mut matched: HashSet<usize> = HashSet::new();
-        for old_item in old.iter().filter(|old_item| has_unknown(ty, old_item)) {
-            let known =
-                known.get_or_insert_with(|| new.iter().map(|new| known_part(ty, new)).collect());
-            let wanted = known_part(ty, old_item);
+        for old_item in old {
+            if self.kept.is_empty() && !has_unknown(ty, old_item) {
+                continue;
+            }
+            let known = known
+                .get_or_insert_with(|| new.iter().map(|new| self.known_part(ty, new)).collect());
+            let wanted = self.known_part(ty, old_item);
             let has_same_key = |other: &Value| {
                 keys.iter()
                     .any(|key| !wanted[key].is_null() && wanted[key] == other[key])
@@ -242,6 +331,26 @@ impl<'a> UnknownFieldCopier<'a> {
                 matched.insert(index);
                 self.copy_unknown(ty, old_item, new_item);
             }
+        }
+    }
+
+    /// Returns a value without the fields that count as unknown, and without the empty ones.
+    fn known_part(&mut self, ty: &'static Type, value: &Value) -> Value {
+        let mut known = value.clone();
+        self.remove_unknown(ty, &mut known);
+        strip(ty, &known).unwrap_or_default()
+    }
+
+    fn remove_unknown(&mut self, ty: &'static Type, value: &mut Value) {
+        for item in value.as_array_mut().into_iter().flatten() {
+            self.remove_unknown(ty.item(), item);
+        }
+        if let Some(fields) = value.as_object_mut() {
+            fields.retain(|key, inner| {
+                self.in_field(ty, key, |copier, ty| {
+                    ty.map(|ty| copier.remove_unknown(ty, inner)).is_some()
+                })
+            });
         }
     }
 }

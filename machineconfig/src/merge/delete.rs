@@ -3,7 +3,7 @@
 use crate::Error;
 use crate::parse::decode::below;
 use crate::parse::yaml::{Data, Node};
-use crate::talos::schema::{self, Leaf, Type};
+use crate::talos::schema::{self, Leaf, Merging, Type};
 use serde_json::{Map, Value};
 
 /// A deletion of a value that does not exist.
@@ -19,6 +19,8 @@ pub(crate) struct Missing {
 /// The target of a deletion. An empty path is the whole document.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Delete {
+    /// Whether it names a document of a kind without names. Talos then finds nothing to delete.
+    pub has_stray_name: bool,
     path: Vec<String>,
     /// For an item of a list: the field and text that identify it.
     item: Option<(String, String)>,
@@ -121,7 +123,11 @@ impl Walk {
             ));
         }
         let path = self.path.clone();
-        self.found.push(Delete { path, item });
+        self.found.push(Delete {
+            has_stray_name: false,
+            path,
+            item,
+        });
         Ok(())
     }
 }
@@ -151,12 +157,18 @@ impl Delete {
     }
 
     /// Applies the deletion to a document of a type.
-    pub fn apply(&self, ty: &Type, document: &mut Value, name: &str) -> Result<(), Missing> {
+    pub fn apply(
+        &self,
+        merging: Merging,
+        ty: &Type,
+        document: &mut Value,
+        name: &str,
+    ) -> Result<(), Missing> {
         let item = self
             .item
             .as_ref()
             .map(|(key, text)| (key.as_str(), text.as_str()));
-        if remove(ty, document, &self.path, item) {
+        if remove(merging, ty, document, &self.path, item) {
             return Ok(());
         }
         let path = self.target(name);
@@ -179,19 +191,25 @@ impl Delete {
 
 /// Removes the value at a path. A valid field that is missing counts as removed, but its parents must exist, as in
 /// Talos.
-fn remove(ty: &Type, value: &mut Value, path: &[String], item: Option<(&str, &str)>) -> bool {
+fn remove(
+    merging: Merging,
+    ty: &Type,
+    value: &mut Value,
+    path: &[String],
+    item: Option<(&str, &str)>,
+) -> bool {
     let Some((first, rest)) = path.split_first() else {
         return false;
     };
     match ty {
-        Type::Pointer(inner) => !value.is_null() && remove(inner, value, path, item),
+        Type::Pointer(inner) => !value.is_null() && remove(merging, inner, value, path, item),
         Type::Struct(name) => {
             let Some(field) = schema::fields(name).get(first) else {
                 return false;
             };
             let Value::Object(fields) = value else {
                 // An embedded Go struct always exists, even if it is empty.
-                return remove(ty, &mut Value::Object(Map::new()), path, item);
+                return remove(merging, ty, &mut Value::Object(Map::new()), path, item);
             };
             if rest.is_empty() {
                 fields.remove(first);
@@ -199,18 +217,19 @@ fn remove(ty: &Type, value: &mut Value, path: &[String], item: Option<(&str, &st
             }
             let mut absent = Value::Null;
             remove(
-                &field.ty,
+                merging,
+                field.deleted_as(merging),
                 fields.get_mut(first).unwrap_or(&mut absent),
                 rest,
                 item,
             )
         }
-        Type::Map(of) => remove_key(of, value, first, rest, item),
-        Type::Object | Type::Any => remove_key(&Type::Any, value, first, rest, item),
-        Type::Args => remove_key(&Type::Text, value, first, rest, item),
-        Type::List(of) => rest.is_empty() && remove_item(of, value, item),
+        Type::Map(of) => remove_key(merging, of, value, first, rest, item),
+        Type::Object | Type::Any => remove_key(merging, &Type::Any, value, first, rest, item),
+        Type::Args => remove_key(merging, &Type::Text, value, first, rest, item),
+        Type::List(of) => rest.is_empty() && remove_item(merging, of, value, item),
         Type::Keyed(name) => match schema::keyed(name) {
-            Some(keyed) => rest.is_empty() && remove_item(&keyed.of, value, item),
+            Some(keyed) => rest.is_empty() && remove_item(merging, &keyed.of, value, item),
             None => false,
         },
         _ => false,
@@ -218,6 +237,7 @@ fn remove(ty: &Type, value: &mut Value, path: &[String], item: Option<(&str, &st
 }
 
 fn remove_key(
+    merging: Merging,
     of: &Type,
     value: &mut Value,
     key: &str,
@@ -230,12 +250,12 @@ fn remove_key(
     match fields.get_mut(key) {
         None => false,
         Some(_) if rest.is_empty() => fields.remove(key).is_some(),
-        Some(inner) => remove(of, inner, rest, item),
+        Some(inner) => remove(merging, of, inner, rest, item),
     }
 }
 
 /// Removes the first item whose field has the text. As in Talos, only text can be compared.
-fn remove_item(of: &Type, value: &mut Value, item: Option<(&str, &str)>) -> bool {
+fn remove_item(merging: Merging, of: &Type, value: &mut Value, item: Option<(&str, &str)>) -> bool {
     let (Some((key, text)), Value::Array(items)) = (item, value) else {
         return false;
     };
@@ -246,15 +266,27 @@ fn remove_item(of: &Type, value: &mut Value, item: Option<(&str, &str)>) -> bool
     let Type::Struct(name) = of else {
         return false;
     };
-    let comparable = match schema::fields(name).get(key).map(|it| &it.ty) {
-        Some(Type::Pointer(inner)) => matches!(**inner, Type::Leaf(Leaf::Url)),
+    let comparable = match schema::fields(name)
+        .get(key)
+        .map(|it| it.deleted_as(merging))
+    {
+        Some(Type::Pointer(inner)) => {
+            matches!(**inner, Type::Leaf(Leaf::Url))
+                || (merging.is_exact() && matches!(**inner, Type::Enum(_)))
+        }
         Some(Type::Text | Type::Trimmed | Type::Enum(_)) => true,
         Some(Type::Leaf(leaf)) => *leaf != Leaf::Bytes && !text.is_empty(),
         _ => false,
     };
-    let found = items
-        .iter()
-        .position(|it| it[key].as_str().unwrap_or_default() == text);
+    let is_shorthand = schema::shorthand(name) == Some(key);
+    let found = items.iter().position(|it| {
+        let value = if is_shorthand && it.is_string() {
+            it
+        } else {
+            &it[key]
+        };
+        value.as_str().unwrap_or_default() == text
+    });
     match found {
         Some(at) if comparable => {
             items.remove(at);

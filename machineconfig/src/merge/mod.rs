@@ -1,7 +1,6 @@
 //! Applies patches to configurations.
 
 pub(crate) mod delete;
-pub(crate) mod merged;
 pub(crate) mod normalize;
 pub(crate) mod patch;
 pub(crate) mod values;

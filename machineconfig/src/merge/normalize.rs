@@ -36,6 +36,9 @@ pub(crate) fn strip(ty: &Type, value: &Value) -> Option<Value> {
             let known = schema::fields(name);
             let kept = fields.iter().filter_map(|(key, value)| {
                 let value = match known.get(key) {
+                    Some(field) if field.keeps_empty => {
+                        strip(&field.ty, value).unwrap_or_else(|| value.clone())
+                    }
                     Some(field) => strip(&field.ty, value)?,
                     // Only Talos knows whether it distinguishes empty from missing.
                     None => value.clone(),

@@ -1,20 +1,21 @@
 //! Patches: strategic merge patches of one or more documents, and JSON patches (RFC 6902).
 
 mod conflicts;
+mod differences;
 mod operations;
 mod overriding;
 
 pub use conflicts::{MergeConflict, merge_conflicts};
+pub use differences::MergedValue;
 pub use overriding::Written;
 
-use crate::check::reject::CONTROL_PLANE_ONLY;
 use crate::config::{Config, Document, Id};
 use crate::merge::delete::{self, Delete, Missing};
 use crate::merge::values::merge;
 use crate::parse::limits::{MAX_DELETES, MAX_PATCH_NODES};
 use crate::parse::yaml::{self, Data, Node};
-use crate::talos::schema::{self, Type};
-use crate::{Allowed, Error, Typos, merge::merged};
+use crate::talos::schema::{self, Merging, Type};
+use crate::{Allowed, Error, Typos};
 use operations::Operations;
 use serde_json::Value;
 
@@ -45,15 +46,13 @@ enum Step {
     Merge(Document),
     /// Version and kind may be unknown: any document can be deleted.
     Delete(Id, Delete),
-    /// Removes a field of a document, if it exists, so that the next step replaces it.
-    Clear(Id, &'static str),
 }
 
 impl Step {
     fn id(&self) -> &Id {
         match self {
             Self::Merge(document) => &document.id,
-            Self::Delete(id, _) | Self::Clear(id, _) => id,
+            Self::Delete(id, _) => id,
         }
     }
 
@@ -109,12 +108,15 @@ impl Patch {
             }
             // The fields next to the deletions identify the document, and are removed with them.
             let id = Id::of(&node);
+            let has_name = node.get("name").is_some();
             let (deletes, rest) = delete::take(&mut node)?;
             left = left
                 .checked_sub(deletes.len())
                 .ok_or(Error::TooManyDeletes)?;
-            for delete in deletes {
-                steps.push(Step::Delete(target(&id, &delete, node.line)?, delete));
+            for mut delete in deletes {
+                let target = target(&id, &delete, node.line)?;
+                delete.has_stray_name = has_name && target.name.is_none() && !target.is_main();
+                steps.push(Step::Delete(target, delete));
             }
             if rest {
                 steps.push(Step::Merge(Document::read(&node, allowed)?));
@@ -141,30 +143,27 @@ impl Patch {
         })
     }
 
-    /// The patch as Talos applies it, which replaces each [`MergedField`](crate::MergedField). `None` if it has no such field.
-    pub fn replacing(&self) -> Option<Self> {
-        let Form::Merge(steps) = &self.0 else {
-            return None;
-        };
-        let mut all = Vec::new();
-        for step in steps {
-            if let Step::Merge(document) = step {
-                let fields = merged::fields_in_document(document);
-                all.extend(fields.map(|field| Step::Clear(document.id.clone(), field.name)));
-            }
-            all.push(step.clone());
-        }
-        (all.len() > steps.len()).then_some(Self(Form::Merge(all)))
-    }
-
     /// The patch without the documents that Talos rejects on a worker.
     #[must_use]
     pub fn for_workers(&self) -> Self {
         let mut patch = self.clone();
         if let Form::Merge(steps) = &mut patch.0 {
-            steps.retain(|step| !CONTROL_PLANE_ONLY.contains(&step.id().kind.as_str()));
+            steps.retain(|step| !schema::is_for_control_planes(&step.id().kind));
         }
         patch
+    }
+
+    /// Returns the documents that the patch merges.
+    pub fn into_documents(self) -> Vec<Document> {
+        let Form::Merge(steps) = self.0 else {
+            // A JSON patch changes only the main document.
+            return Vec::new();
+        };
+        let documents = steps.into_iter().filter_map(|step| match step {
+            Step::Merge(document) => Some(document),
+            Step::Delete(..) => None,
+        });
+        documents.collect()
     }
 
     /// The values that the patch writes, without the fields that identify its documents.
@@ -175,17 +174,17 @@ impl Patch {
         };
         let documents = steps.filter_map(|step| match step {
             Step::Merge(document) => document.value.as_object(),
-            Step::Delete(..) | Step::Clear(..) => None,
+            Step::Delete(..) => None,
         });
         let fields = documents.flatten();
         let fields = fields.filter(|(key, _)| !Id::FIELDS.contains(&key.as_str()));
         fields.map(|(_, value)| value).collect()
     }
 
-    /// Applies the patch to a configuration. As in Talos, it fails if there is nothing to delete.
+    /// Applies the patch to a configuration as talosctl does. So it fails if there is nothing to delete.
     pub fn apply(&self, config: &Config) -> Result<Config, Error> {
         let mut missing = Vec::new();
-        let changed = self.change(config.clone(), &mut missing);
+        let changed = self.change(config.clone(), Merging::TALOSCTL, &mut missing);
         missing
             .into_iter()
             .find_map(|it| it.error)
@@ -193,8 +192,8 @@ impl Patch {
     }
 
     /// Applies the patch as a render does, which skips deletions of values that do not exist.
-    pub fn apply_skipping(&self, config: Config) -> Result<Config, Error> {
-        self.change(config, &mut Vec::new())
+    pub fn apply_skipping(&self, config: Config, merging: Merging) -> Result<Config, Error> {
+        self.change(config, merging, &mut Vec::new())
     }
 
     /// Applies the patch. Deletions of values that do not exist are skipped, and added to `missing`: the patch that sets
@@ -202,13 +201,14 @@ impl Patch {
     pub(crate) fn change(
         &self,
         config: Config,
+        merging: Merging,
         missing: &mut Vec<Missing>,
     ) -> Result<Config, Error> {
         match &self.0 {
             Form::Merge(steps) => {
                 let mut documents = config.documents;
                 for step in steps {
-                    take_step(step, &mut documents, missing)?;
+                    take_step(step, merging, &mut documents, missing)?;
                 }
                 Config::new(documents)
             }
@@ -239,25 +239,26 @@ fn target(id: &Result<Id, Error>, delete: &Delete, line: usize) -> Result<Id, Er
 
 fn take_step(
     step: &Step,
+    merging: Merging,
     documents: &mut Vec<Document>,
     missing: &mut Vec<Missing>,
 ) -> Result<(), Error> {
     let id = step.id();
-    let position = documents.iter().position(|it| it.id == *id);
+    let finds_nothing =
+        merging.is_exact() && matches!(step, Step::Delete(_, delete) if delete.has_stray_name);
+    let position = documents
+        .iter()
+        .position(|it| it.id == *id && !finds_nothing);
     match (step, position) {
         (Step::Merge(document), None) => documents.push(document.clone()),
         (Step::Merge(document), Some(at)) => {
             if let Some(old) = documents.get_mut(at) {
-                let ty = id.kind_entry().map_or(&Type::Any, |kind| &kind.ty);
+                let ty = id
+                    .kind_entry()
+                    .map_or(&Type::Any, |kind| kind.merged_as(merging));
                 let (left, right) = (old.value.take(), document.value.clone());
-                let merged = merge(ty, Some(left), Some(right), false, &id.prefix())?;
+                let merged = merge(merging, ty, Some(left), Some(right), false, &id.prefix())?;
                 old.value = merged.unwrap_or_default();
-            }
-        }
-        (Step::Clear(_, field), position) => {
-            let old = position.and_then(|at| documents.get_mut(at)?.value.as_object_mut());
-            if let Some(fields) = old {
-                fields.remove(*field);
             }
         }
         (Step::Delete(_, delete), None) => missing.push(Missing {
@@ -271,7 +272,11 @@ fn take_step(
         (Step::Delete(id, delete), Some(at)) => {
             if let Some(old) = documents.get_mut(at) {
                 let ty = schema::kind(&id.kind).map_or(&Type::Any, |it| &it.ty);
-                missing.extend(delete.apply(ty, &mut old.value, &id.prefix()).err());
+                missing.extend(
+                    delete
+                        .apply(merging, ty, &mut old.value, &id.prefix())
+                        .err(),
+                );
             }
         }
     }

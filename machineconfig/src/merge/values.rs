@@ -2,9 +2,10 @@
 //! lists are appended unless their field is replaced or their items have a merge key. Empty values change nothing,
 //! except in fields that distinguish empty from missing (pointers in Talos's types).
 
+use crate::Error;
 use crate::parse::decode::below;
-use crate::talos::schema::{self, Keyed, Leaf, Type};
-use crate::{Error, parse::leaf};
+use crate::parse::leaf;
+use crate::talos::schema::{self, Keyed, Leaf, Merging, Type};
 use serde_json::{Map, Value};
 use std::collections::HashMap;
 
@@ -12,6 +13,7 @@ type Merged = Result<Option<Value>, Error>;
 
 /// Merges two values of a type. With `whole`, the right one replaces the left one.
 pub(crate) fn merge(
+    merging: Merging,
     ty: &Type,
     left: Option<Value>,
     right: Option<Value>,
@@ -22,62 +24,87 @@ pub(crate) fn merge(
         Type::Pointer(inner) => match (left, right) {
             (left, None) => Ok(left),
             (None, right) => Ok(right),
-            (Some(left), Some(right)) => pointed(inner, left, right, whole, path),
+            (Some(left), Some(right)) => pointed(merging, inner, left, right, whole, path),
         },
-        // Talos copies these fields from the patch, even if they are missing there.
-        Type::Bool | Type::Leaf(Leaf::Cel | Leaf::ByteSize) => Ok(right),
+        // Talos copies a plain boolean from the patch, even if it is missing there.
+        Type::Bool => Ok(right),
+        // Talos did the same with these before v1.14.5 (talos#14584).
+        Type::Leaf(Leaf::Cel | Leaf::ByteSize) if !merging.is_exact() => Ok(right),
         Type::Struct(name) => match (left, right) {
             (None, right) => Ok(right),
-            (left, Some(Value::Object(fields))) if whole && fields.is_empty() => Ok(left),
+            (left, Some(right)) if whole && is_zero_struct(merging, name, &right) => Ok(left),
             (_, right @ Some(_)) if whole => Ok(right),
             (left, None) if whole => Ok(left),
-            (Some(left), right) => structs(name, left, right, path).map(Some),
+            (Some(left), right) => structs(merging, name, left, right, path).map(Some),
         },
         _ => match (left, right) {
             (left, None) => Ok(left),
             (left, Some(right)) if is_zero(ty, &right) => Ok(left),
             // Items of the patch with the same key are merged with each other.
             (None, Some(right)) if matches!(ty, Type::Keyed(_)) => {
-                values(ty, Value::Array(Vec::new()), right, path).map(Some)
+                values(merging, ty, Value::Array(Vec::new()), right, path).map(Some)
             }
             (None, right) => Ok(right),
             (_, right) if whole => Ok(right),
-            (Some(left), Some(right)) => values(ty, left, right, path).map(Some),
+            (Some(left), Some(right)) => values(merging, ty, left, right, path).map(Some),
         },
     }
 }
 
 /// Both pointers are set, so even a zero replaces a plain value.
-fn pointed(ty: &Type, left: Value, right: Value, whole: bool, path: &str) -> Merged {
+fn pointed(
+    merging: Merging,
+    ty: &Type,
+    left: Value,
+    right: Value,
+    whole: bool,
+    path: &str,
+) -> Merged {
     match ty {
         Type::Text | Type::Int { .. } | Type::Float | Type::Enum(_) => Ok(Some(right)),
+        Type::Leaf(Leaf::Duration | Leaf::Octal) if merging.is_exact() => Ok(Some(right)),
         Type::Leaf(Leaf::DiskMatcher) => Err(fixed(path)),
-        _ => merge(ty, Some(left), Some(right), whole, path),
+        _ => merge(merging, ty, Some(left), Some(right), whole, path),
     }
 }
 
-fn structs(name: &str, left: Value, right: Option<Value>, path: &str) -> Result<Value, Error> {
+fn structs(
+    merging: Merging,
+    name: &str,
+    left: Value,
+    right: Option<Value>,
+    path: &str,
+) -> Result<Value, Error> {
     let (mut left, mut right) = (object(left), right.map_or_default(object));
     for (key, field) in schema::fields(name) {
+        let Some((ty, replace)) = field.merged_as(merging) else {
+            continue;
+        };
         let old = left.remove(key);
-        let merged = match (&field.ty, right.remove(key)) {
+        let merged = match (ty, right.remove(key).filter(|new| !new.is_null())) {
             // A patch leaves out most fields, and building their paths would take most of the time.
             (Type::Pointer(_) | Type::Text | Type::List(_) | Type::Map(_), None) => old,
-            (ty, new) => merge(ty, old, new, field.replace, &below(path, key))?,
+            (ty, new) => merge(merging, ty, old, new, replace, &below(path, key))?,
         };
         if let Some(value) = merged {
             left.insert(key.clone(), value);
         }
     }
-    // The fields that remain are unknown.
+    // The fields that remain have no type.
     anything(Value::Object(left), Value::Object(right), path)
 }
 
-fn values(ty: &Type, left: Value, right: Value, path: &str) -> Result<Value, Error> {
+fn values(
+    merging: Merging,
+    ty: &Type,
+    left: Value,
+    right: Value,
+    path: &str,
+) -> Result<Value, Error> {
     match ty {
         Type::List(_) => Ok(appended(left, right)),
         Type::Keyed(name) => match schema::keyed(name) {
-            Some(keyed) => by_key(keyed, left, right, path),
+            Some(keyed) => by_key(merging, keyed, left, right, path),
             None => Ok(right),
         },
         Type::Map(of) => {
@@ -85,7 +112,9 @@ fn values(ty: &Type, left: Value, right: Value, path: &str) -> Result<Value, Err
             for (key, new) in object(right) {
                 let old = merged.remove(&key).filter(|it| !it.is_null());
                 let value = match old {
-                    Some(old) => merge(of, Some(old), Some(new), false, &below(path, &key))?,
+                    Some(old) => {
+                        merge(merging, of, Some(old), Some(new), false, &below(path, &key))?
+                    }
                     None => Some(new),
                 };
                 merged.extend(value.map(|value| (key, value)));
@@ -102,8 +131,8 @@ fn values(ty: &Type, left: Value, right: Value, path: &str) -> Result<Value, Err
             (Some(old), Some(new)) => leaf::merge_urls(old, new).into(),
             _ => right,
         }),
-        // A size in bytes takes precedence over a percentage.
-        Type::Leaf(Leaf::Size) => {
+        // In older releases of Talos, a size in bytes takes precedence over a percentage.
+        Type::Leaf(Leaf::Size) if !merging.is_exact() => {
             let percent = |it: &Value| it.as_str().is_some_and(|it| it.contains('%'));
             let hidden = percent(&right) && !percent(&left) && !is_zero(ty, &left);
             Ok(if hidden { left } else { right })
@@ -116,13 +145,29 @@ fn values(ty: &Type, left: Value, right: Value, path: &str) -> Result<Value, Err
 pub(crate) fn is_zero(ty: &Type, value: &Value) -> bool {
     match (ty, value) {
         (Type::Leaf(Leaf::Bytes | Leaf::HardwareAddress), _) => false,
-        (Type::Leaf(Leaf::Duration), Value::String(text)) => text == "0s",
-        (Type::Enum(name), Value::String(text)) => schema::names(name).first() == Some(text),
+        (Type::Leaf(Leaf::Duration), Value::String(text)) => leaf::duration(text) == Some(0),
+        (Type::Enum(name), Value::String(text)) => schema::names(name)
+            .first()
+            .is_some_and(|zero| zero.eq_ignore_ascii_case(text)),
         (_, Value::String(text)) => text.is_empty(),
         (_, Value::Number(number)) => number.as_f64() == Some(0.0),
         (Type::Args | Type::Object, Value::Object(fields)) => fields.is_empty(),
         _ => false,
     }
+}
+
+/// Whether a struct has only values that Talos treats as missing.
+fn is_zero_struct(merging: Merging, name: &str, value: &Value) -> bool {
+    let Some(fields) = value.as_object() else {
+        return value == "";
+    };
+    fields.iter().all(|(key, value)| {
+        let field = schema::fields(name)
+            .get(key)
+            .and_then(|field| field.merged_as(merging));
+        let is_set = |ty: &Type| matches!(ty, Type::Pointer(_)) || !is_zero(ty, value);
+        merging.is_exact() && (value.is_null() || field.is_some_and(|(ty, _)| !is_set(ty)))
+    })
 }
 
 fn fixed(path: &str) -> Error {
@@ -149,7 +194,13 @@ fn appended(left: Value, right: Value) -> Value {
     }
 }
 
-fn by_key(keyed: &Keyed, left: Value, right: Value, path: &str) -> Result<Value, Error> {
+fn by_key(
+    merging: Merging,
+    keyed: &Keyed,
+    left: Value,
+    right: Value,
+    path: &str,
+) -> Result<Value, Error> {
     let (Value::Array(mut items), Value::Array(more)) = (left, right) else {
         return Ok(Value::Null);
     };
@@ -163,7 +214,14 @@ fn by_key(keyed: &Keyed, left: Value, right: Value, path: &str) -> Result<Value,
             Some((_, old)) if keyed.replace => *old = new,
             Some((at, old)) => {
                 let path = format!("{path}[]");
-                if let Some(merged) = merge(&keyed.of, Some(old.take()), Some(new), false, &path)? {
+                if let Some(merged) = merge(
+                    merging,
+                    &keyed.of,
+                    Some(old.take()),
+                    Some(new),
+                    false,
+                    &path,
+                )? {
                     *old = merged;
                 }
                 index.add(keyed, old, at);
@@ -202,7 +260,7 @@ impl Index {
     }
 }
 
-/// The keys of an item. If a type has only one key, it is used even if it is empty.
+/// The keys of an item. In most lists, an empty key is a key, too.
 pub(crate) fn keys<'a>(
     keyed: &'a Keyed,
     item: &'a Value,
@@ -211,7 +269,7 @@ pub(crate) fn keys<'a>(
     let fields = keyed.by.iter().enumerate();
     fields.filter_map(move |(number, field)| match &item[field] {
         value if !empty(value) => Some((number, value.to_string())),
-        _ => (keyed.by.len() == 1).then(|| (number, String::new())),
+        _ => (!keyed.allows_unnamed).then(|| (number, String::new())),
     })
 }
 

@@ -1,9 +1,10 @@
 //! Decodes YAML into typed values, like Talos's own decoder (go-yaml into Go types, then a check for unknown fields).
 //! Null fields are omitted. Unknown fields and names of enumerations are kept as they are, if they are allowed.
 
+use crate::parse::leaf;
 use crate::parse::yaml::{Data, Node, Resolved};
 use crate::talos::schema::{self, Leaf, Type};
-use crate::{Allowed, Error, parse::leaf};
+use crate::{Allowed, Error};
 use serde_json::{Map, Value};
 
 /// Decodes a node as a type; `None` for null.
@@ -168,6 +169,16 @@ fn arguments(entries: &[(String, Node)], path: &str, allowed: &Allowed) -> Resul
     Ok(Value::Object(read))
 }
 
+/// Whether Talos reads a value, as Ichor writes it, as a scalar of this type.
+pub(crate) fn is_scalar_of(value: &Value, ty: &Type) -> bool {
+    if *ty == Type::Leaf(Leaf::Octal) {
+        return value == 0 || value.as_str().is_some_and(leaf::is_octal);
+    }
+    let node = Node::from_value(value);
+    node.text()
+        .is_some_and(|text| scalar(&node, text, ty).is_some())
+}
+
 /// The normalized text of a scalar; `None` if it is not valid for the type.
 fn scalar(node: &Node, text: &str, ty: &Type) -> Option<Value> {
     let resolved = node.resolved()?;
@@ -189,10 +200,9 @@ fn scalar(node: &Node, text: &str, ty: &Type) -> Option<Value> {
     }
 }
 
-/// Names also match in lower case. An empty text is the first name if the last one is empty.
+/// Names match in any case. An empty text is the first name if the last one is empty.
 fn enumeration<'a>(names: &'a [String], text: &str) -> Option<&'a str> {
-    let lower = text.to_lowercase();
-    let fits = |it: &&String| !it.is_empty() && (*it == text || **it == lower);
+    let fits = |it: &&String| !it.is_empty() && it.eq_ignore_ascii_case(text);
     match names {
         [zero, .., last] if last.is_empty() && text.is_empty() => Some(zero),
         names => names.iter().find(fits).map(String::as_str),

@@ -39,6 +39,12 @@ pub(crate) fn read(leaf: Leaf, resolved: &Resolved, text: &str) -> Option<Value>
             _ => None,
         },
         Leaf::HardwareAddress => hardware_address(text).map(Value::from),
+        Leaf::Octal => Some(match (text.strip_prefix('0'), resolved) {
+            (Some(digits), _) if is_octal(&format!("0o{digits}")) => format!("0o{digits}").into(),
+            // Another notation stays as it is, and gets a finding.
+            (_, Resolved::Number(number)) if !is_octal(text) => number.clone().into(),
+            _ => text.into(),
+        }),
         Leaf::PortRange => port_range(resolved, text),
         Leaf::Url => valid(is_url(text)),
     }
@@ -71,6 +77,7 @@ pub(crate) fn expected(ty: &Type) -> String {
             Leaf::DiskSize => "a size such as 10 GB",
             Leaf::Duration => "a duration such as 1h30m",
             Leaf::HardwareAddress => "a hardware address such as 52:54:00:00:00:01",
+            Leaf::Octal => "an octal number such as 0o2770",
             Leaf::PortRange => "a port or a range such as 1000-2000",
             Leaf::Prefix => "a subnet such as 10.0.0.0/8",
             Leaf::Size => "a size such as 10GiB or 50%",
@@ -78,6 +85,12 @@ pub(crate) fn expected(ty: &Type) -> String {
         },
     };
     words.to_owned()
+}
+
+/// Whether a text is a number such as `0o2770`.
+pub(crate) fn is_octal(text: &str) -> bool {
+    text.strip_prefix("0o")
+        .is_some_and(|digits| u32::from_str_radix(digits, 8).is_ok())
 }
 
 fn address(text: &str) -> Option<String> {

@@ -8,7 +8,7 @@ const DISTANCE_MAX: usize = 2;
 /// Returns a hint such as ` (did you mean "LinkConfig"?)` for an unknown kind. The hint is
 /// empty if no known kind is similar.
 pub(crate) fn hint_for_kind(kind: &str) -> String {
-    did_you_mean(closest_name(kind, schema::kinds()))
+    did_you_mean(closest_name(kind, schema::kinds().map(|(name, _)| name)))
 }
 
 /// Returns a "did you mean" hint for the path of an unknown field. The hint is empty if the
@@ -17,7 +17,7 @@ pub(crate) fn hint_for_field(path: &str) -> String {
     // A correct deletion is not read as a field, so this one has a typo in its key or its value.
     let key = path.rsplit(['.', ' ']).next().unwrap_or_default();
     if strsim::osa_distance(&key.to_lowercase(), "$patch") <= 1 {
-        return did_you_mean(Some(&"$patch: delete".to_owned()));
+        return did_you_mean(Some("$patch: delete"));
     }
     let (document, field) = path.split_once(": ").unwrap_or((MAIN, path));
     let kind = document.split(' ').next().and_then(schema::kind);
@@ -26,12 +26,15 @@ pub(crate) fn hint_for_field(path: &str) -> String {
 
 /// Returns a "did you mean" hint for an unknown key of the struct named `parent`.
 pub(crate) fn hint_for_key(parent: &str, key: &str) -> String {
-    did_you_mean(closest_name(key, schema::fields(parent).keys()))
+    did_you_mean(closest_name(
+        key,
+        schema::fields(parent).keys().map(String::as_str),
+    ))
 }
 
 /// Follows a path through the schema, and returns the known field that is most similar to the last
 /// part of the path.
-fn closest_field(ty: &'static Type, path: &str) -> Option<&'static String> {
+fn closest_field(ty: &'static Type, path: &str) -> Option<&'static str> {
     let path = path.trim_start_matches('.');
     match ty {
         Type::Pointer(inner) => closest_field(inner, path),
@@ -45,7 +48,7 @@ fn closest_field(ty: &'static Type, path: &str) -> Option<&'static String> {
             .find_map(|(end, _)| closest_field(of, &path[end..])),
         Type::Struct(name) => match path.find(['.', '[']) {
             Some(end) => closest_field(ty.field(&path[..end])?, &path[end..]),
-            None => closest_name(path, schema::fields(name).keys()),
+            None => closest_name(path, schema::fields(name).keys().map(String::as_str)),
         },
         _ => None,
     }
@@ -53,10 +56,7 @@ fn closest_field(ty: &'static Type, path: &str) -> Option<&'static String> {
 
 /// Returns the known name that is most similar to `wrong`, ignoring case. Short names must match
 /// more closely: at most one edit is allowed for every three letters.
-fn closest_name(
-    wrong: &str,
-    known: impl Iterator<Item = &'static String>,
-) -> Option<&'static String> {
+fn closest_name(wrong: &str, known: impl Iterator<Item = &'static str>) -> Option<&'static str> {
     let lower = wrong.to_lowercase();
     let similar = known.filter(|name| name.len().abs_diff(wrong.len()) <= DISTANCE_MAX);
     let (distance, name) = similar
@@ -65,7 +65,7 @@ fn closest_name(
     (name != wrong && distance <= DISTANCE_MAX.min(wrong.len() / 3)).then_some(name)
 }
 
-fn did_you_mean(name: Option<&String>) -> String {
+fn did_you_mean(name: Option<&str>) -> String {
     name.map_or_default(|name| format!(" (did you mean {name:?}?)"))
 }
 

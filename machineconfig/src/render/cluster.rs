@@ -3,6 +3,7 @@
 use super::Input;
 use super::draft::Draft;
 use crate::parse::leaf::host;
+use crate::talos::features::Feature;
 use crate::talos::schema::{MAIN, SAFEGUARDS};
 use crate::{Component, Config, Encryption, Secrets, Trust};
 use ichor_crds::{ClusterCa, CniHandover, CniProvider, TalosCluster, TalosClusterSpec};
@@ -10,6 +11,7 @@ use serde_json::json;
 
 const ACCOUNTS: &str = "KubeServiceAccountConfig";
 const AGGREGATOR_CA: &str = "KubeAggregatorCAConfig";
+const ETCD_CA: &str = "EtcdCAConfig";
 const IDENTITY: &str = "DiscoveryIdentityConfig";
 const KUBERNETES_CA: &str = "KubeAPIServerCAConfig";
 
@@ -43,7 +45,7 @@ pub(super) fn fill(draft: &mut Draft, input: &Input<'_>) {
 
 /// The secrets and their places in the configurations of all contracts. Those of a worker have no place for a key of a
 /// CA.
-fn secrets(secrets: &Secrets) -> [(&'static str, &'static str, &str); 21] {
+fn secrets(secrets: &Secrets) -> [(&'static str, &'static str, &str); 23] {
     let Secrets {
         talos,
         kubernetes,
@@ -73,6 +75,8 @@ fn secrets(secrets: &Secrets) -> [(&'static str, &'static str, &str); 21] {
         (KUBERNETES_CA, "/acceptedCAs/0", &kubernetes.crt.text),
         (AGGREGATOR_CA, "/issuingCA/cert", &aggregator.crt.text),
         (AGGREGATOR_CA, "/issuingCA/key", &aggregator.key.text),
+        (ETCD_CA, "/issuingCA/cert", &etcd.crt.text),
+        (ETCD_CA, "/issuingCA/key", &etcd.key.text),
         (ACCOUNTS, "/issuer/privateKey", &service_account.text),
     ]
 }
@@ -146,8 +150,8 @@ fn networks(draft: &mut Draft, spec: &TalosClusterSpec) {
 /// The names in the certificates of the Talos API and the Kubernetes API.
 fn names(draft: &mut Draft, spec: &TalosClusterSpec) {
     draft.set(MAIN, "/machine", "certSANs", spec.cert_sans.as_slice());
-    // Newer versions of Talos add the host of the endpoint themselves.
-    let endpoint = (draft.minor < 12).then(|| host(&spec.endpoint).to_owned());
+    let endpoint =
+        (!draft.has(Feature::EndpointInCertificate)).then(|| host(&spec.endpoint).to_owned());
     let names: Vec<String> = endpoint.into_iter().chain(spec.cert_sans.clone()).collect();
     if !names.is_empty() {
         draft.set(MAIN, "/cluster/apiServer", "certSANs", names.as_slice());

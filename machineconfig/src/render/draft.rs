@@ -4,12 +4,14 @@ use crate::Error;
 use crate::config::{Config, Document};
 use crate::parse::yaml::Node;
 use crate::settings::sample::default_config;
+use crate::talos::features::Feature;
+use crate::talos::releases::version::Minor;
 use serde_json::{Map, Value};
 
 /// Talos's default configuration for a contract and a role, whose placeholders and defaults are replaced.
 pub(super) struct Draft {
-    /// The minor version of the contract.
-    pub minor: usize,
+    /// The contract.
+    release: Minor,
     pub control_plane: bool,
     /// The default configuration, without any change.
     pub contract: &'static Config,
@@ -18,25 +20,29 @@ pub(super) struct Draft {
 
 impl Draft {
     /// `None` if the contract is not supported.
-    pub fn new(minor: usize, control_plane: bool) -> Option<Self> {
-        let contract = default_config(minor, control_plane)?;
+    pub fn new(release: Minor, control_plane: bool) -> Option<Self> {
+        let contract = default_config(release, control_plane)?;
         Some(Self {
-            minor,
+            release,
             control_plane,
             contract,
             documents: contract.documents.clone(),
         })
     }
 
-    /// Whether the main document contains the network of the machine. Since v1.12, it has documents of its own.
-    pub fn is_network_in_main(&self) -> bool {
-        self.minor < 12
+    /// Whether the contract has a feature.
+    pub fn has(&self, feature: Feature) -> bool {
+        feature.is_in_release(self.release)
     }
 
-    /// Whether the main document contains the settings of Kubernetes and of the installation. Since v1.14, they have
-    /// documents of their own.
+    /// Whether the main document contains the network of the machine.
+    pub fn is_network_in_main(&self) -> bool {
+        !self.has(Feature::NetworkDocuments)
+    }
+
+    /// Whether the main document contains the settings of Kubernetes.
     pub fn is_kubernetes_in_main(&self) -> bool {
-        self.minor < 14
+        !self.has(Feature::KubernetesDocuments)
     }
 
     /// A value of the first document of a kind, by a JSON pointer without escapes. This is faster than

@@ -3,8 +3,9 @@
 //! Examples are an empty section such as `kernel: {}`, or an omitted `debug: false`. Such a
 //! difference should need no patch, but Talos may require a reboot to change it.
 
+use crate::Config;
+use crate::check::reject;
 use crate::talos::schema::MAIN;
-use crate::{Config, check::reject};
 use serde_json::{Value, json};
 
 /// The sections that have no effect while they are empty. `machine.network` is not listed, because

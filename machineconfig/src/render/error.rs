@@ -1,13 +1,14 @@
 //! Why no configuration can be rendered. The texts contain no secrets.
 
 use crate::Error;
+use crate::talos::releases::version::{Minor, NEWEST_TALOS, OLDEST_TALOS};
 
 /// Why no configuration can be rendered. A user must change one of the objects.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RenderError {
     /// The version contract of the cluster is not supported.
     #[error(
-        "contract {contract} of the TalosCluster is not supported; set spec.versionContract to a contract from v1.9 to v1.14"
+        "contract {contract} of the TalosCluster is not supported; set spec.versionContract to a contract from {OLDEST_TALOS} to {NEWEST_TALOS}"
     )]
     Contract {
         /// The contract.
@@ -29,7 +30,7 @@ pub enum RenderError {
         /// The name of the volume.
         volume: String,
         /// The first contract with the required settings.
-        contract: &'static str,
+        contract: Minor,
     },
     /// A patch does not apply.
     #[error("TalosConfigPatch {name} does not apply: {error}")]

@@ -3,6 +3,7 @@
 use super::draft::Draft;
 use super::{Input, RenderError};
 use crate::parse::leaf::size_comparison;
+use crate::talos::features::Feature;
 use crate::talos::schema::MAIN;
 use ichor_crds::Install;
 use serde_json::{Value, json};
@@ -20,7 +21,7 @@ pub(super) fn fill(draft: &mut Draft, input: &Input<'_>) -> Result<(), RenderErr
         .or(input.cluster.spec.install_image.as_ref());
     let image = input.running.installer(specs.map(String::as_str));
     let disk = disk_expression(install)?;
-    if draft.is_kubernetes_in_main() {
+    if !draft.has(Feature::UnattendedInstall) {
         if let Some(image) = image {
             draft.set(MAIN, "/machine/install", "image", image);
         }

@@ -44,9 +44,13 @@ pub(super) fn finish(
     if Group::Cluster.place(config) == Some(Place::Document) && !config.is_worker() {
         Group::Accounts.move_to(config, Place::Document);
     }
-    // Talos 1.15 rejects an `EtcdMemberConfig` without an `EtcdCAConfig`.
+    // Talos rejects an `EtcdMemberConfig` without an `EtcdCAConfig`.
     if config.find("EtcdMemberConfig", "").is_some() {
         Group::EtcdCa.move_to(config, Place::Document);
+    } else if Group::EtcdCa.place(defaults) == Some(Place::Fields) && has_old_etcd_settings(config)
+    {
+        // It also rejects an `EtcdCAConfig` beside these settings, to which a revert of the contract returns.
+        Group::EtcdCa.move_to(config, Place::Fields);
     }
     // Restore the original order of the documents, so that the render has the same bytes before and
     // after the machine runs it.
@@ -56,6 +60,13 @@ pub(super) fn finish(
             .position(|id| *id == document.id)
             .unwrap_or(usize::MAX)
     });
+}
+
+fn has_old_etcd_settings(config: &Config) -> bool {
+    let settings = config
+        .find(MAIN, "/cluster/etcd")
+        .and_then(Value::as_object);
+    settings.is_some_and(|settings| settings.keys().any(|key| key != "ca"))
 }
 
 /// Adds the optional entries of the bundle. They may need separate documents, so they are added
@@ -107,8 +118,8 @@ fn write_like_running(config: &mut Config, defaults: &Config, running: &Config, 
             keep_unused_worker_keys(group, config, running, secrets);
             continue;
         };
-        // The CA of etcd follows the machine even during a migration, because no contract generates
-        // its document. The cluster's name and endpoint stay where they are if a patch has moved
+        // The CA of etcd follows the machine even during a migration, unless an `EtcdMemberConfig`
+        // moves it afterwards. The cluster's name and endpoint stay where they are if a patch has moved
         // them.
         let keeps_rendered_place = (is_migration && group != Group::EtcdCa)
             || (group == Group::Cluster && group.place(defaults) != Some(place));

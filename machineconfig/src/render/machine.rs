@@ -2,6 +2,7 @@
 
 use super::RenderError;
 use super::draft::Draft;
+use crate::talos::features::Feature;
 use crate::talos::schema::MAIN;
 use ichor_crds::{Taint, TalosMachineSpec, UserVolume, VolumeKey, kubelet_may_set};
 use serde_json::{Map, json};
@@ -67,12 +68,13 @@ fn taints(draft: &mut Draft, taints: &[Taint]) -> Result<(), RenderError> {
 
 pub(super) fn add_volume(draft: &mut Draft, volume: &UserVolume) -> Result<(), RenderError> {
     let relative = volume.max_size.as_ref().is_some_and(|it| it.ends_with('%'));
-    let (minor, contract) = if relative {
-        (12, "v1.12")
+    let feature = if relative {
+        Feature::RelativeVolumeSizes
     } else {
-        (10, "v1.10")
+        Feature::UserVolumes
     };
-    if draft.minor < minor {
+    if !draft.has(feature) {
+        let contract = feature.since().minor;
         let volume = volume.name.clone();
         return Err(RenderError::Volume { volume, contract });
     }
@@ -104,7 +106,7 @@ pub(super) fn add_etcd_partition(draft: &mut Draft, size: Option<&str>) -> Resul
     let Some(size) = size.filter(|_| draft.control_plane) else {
         return Ok(());
     };
-    if draft.minor < 14 {
+    if !draft.has(Feature::EtcdPartition) {
         return Err(RenderError::Machine {
             field: "the role controlplane",
             problem: "cannot have the partition of spec.controlPlane.etcdPartitionSize before contract v1.14; remove that field of the TalosCluster",

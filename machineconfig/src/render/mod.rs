@@ -16,7 +16,10 @@ pub use install::disk_expression;
 pub use running::{Running, kubernetes_version};
 
 use crate::merge::delete::Missing;
-use crate::{Config, RankedPatch, Secrets, settings::sample};
+use crate::talos::releases::version::Minor;
+use crate::talos::releases::version::contract_of;
+use crate::talos::schema::Merging;
+use crate::{Config, RankedPatch, Secrets};
 use draft::Draft;
 use ichor_crds::{MachineRole, TalosCluster, TalosMachineSpec, UserVolume};
 use std::collections::HashSet;
@@ -54,6 +57,11 @@ pub fn render(input: &Input<'_>) -> Result<Config, RenderError> {
     patched(input).map(|(config, _)| config)
 }
 
+/// Like [`render`], but merges the patches as talosctl does, whatever the contract is.
+pub fn render_like_talosctl(input: &Input<'_>) -> Result<Config, RenderError> {
+    Ok(patched_with(input, Merging::TALOSCTL)?.0)
+}
+
 /// Like [`render`], and also returns the deletions that it has skipped. Two patches may delete the same default, so that each works by itself.
 pub fn render_noting(input: &Input<'_>) -> Result<(Config, Vec<Skipped>), RenderError> {
     let (config, mut skipped) = patched(input)?;
@@ -83,6 +91,13 @@ pub fn render_noting(input: &Input<'_>) -> Result<(Config, Vec<Skipped>), Render
 type Deletions<'a> = Vec<(&'a str, Missing)>;
 
 fn patched<'a>(input: &Input<'a>) -> Result<(Config, Deletions<'a>), RenderError> {
+    patched_with(input, Merging::of(contract_of(&input.cluster.spec)))
+}
+
+fn patched_with<'a>(
+    input: &Input<'a>,
+    merging: Merging,
+) -> Result<(Config, Deletions<'a>), RenderError> {
     let mut draft = draft(input)?;
     cluster::fill(&mut draft, input);
     machine::fill(&mut draft, input.machine)?;
@@ -105,7 +120,7 @@ fn patched<'a>(input: &Input<'a>) -> Result<(Config, Deletions<'a>), RenderError
     let (mut config, mut skipped) = (draft.finish()?, Vec::new());
     for RankedPatch { name, patch, .. } in patches {
         let mut missing = Vec::new();
-        let changed = patch.change(config, &mut missing);
+        let changed = patch.change(config, merging, &mut missing);
         config = changed.map_err(|error| RenderError::Patch {
             name: (*name).to_owned(),
             error,
@@ -127,14 +142,13 @@ fn patched<'a>(input: &Input<'a>) -> Result<(Config, Deletions<'a>), RenderError
 }
 
 fn draft(input: &Input<'_>) -> Result<Draft, RenderError> {
-    let contract = sample::contract_of(&input.cluster.spec);
+    let contract = contract_of(&input.cluster.spec);
     let role = input.machine.role.ok_or(RenderError::Machine {
         field: "spec.role",
         problem: "is required: controlplane or worker",
     })?;
     let control_plane = role == MachineRole::ControlPlane;
-    let draft =
-        crate::talos::schema::minor(contract).and_then(|minor| Draft::new(minor, control_plane));
+    let draft = Minor::of_contract(contract).and_then(|minor| Draft::new(minor, control_plane));
     draft.ok_or_else(|| RenderError::Contract {
         contract: contract.to_owned(),
     })

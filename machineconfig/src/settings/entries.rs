@@ -4,13 +4,14 @@
 //! An entry exists only if the cluster differs from a newly generated cluster in that setting. Each
 //! entry is a YAML scalar, because talosctl ignores unknown scalars and a CA rotation keeps them.
 
+use crate::Error;
 use crate::config::{Config, Document};
 use crate::parse::limits::MAX_NODES;
 use crate::parse::yaml::{self, Node};
 use crate::settings::encryption::{self, Encryption};
+use crate::settings::network;
 use crate::settings::places::Group;
 use crate::settings::trust::{decoded, encoded};
-use crate::{Error, settings::network};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use serde_json::{Value, json};

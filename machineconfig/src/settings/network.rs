@@ -4,6 +4,7 @@
 //! documents of Talos 1.12 and later. Values that cannot be parsed are left out.
 
 use crate::config::{Config, Document};
+use crate::talos::kinds::{Network, has_network};
 use crate::talos::schema::MAIN;
 use ipnet::IpNet;
 use serde_json::Value;
@@ -13,22 +14,15 @@ use std::net::IpAddr;
 /// Patches can refer to the link by this alias.
 pub(crate) const ALIAS: &str = "ichor0";
 
-/// The kinds of documents that configure a link. The name of the document is the name of the link.
-pub(crate) const LINKS: [&str; 10] = [
-    "BondConfig",
-    "BridgeConfig",
-    "DummyLinkConfig",
-    "LinkConfig",
-    "MacVLANConfig",
-    "VLANConfig",
-    "VRFConfig",
-    "VXLANConfig",
-    "VethConfig",
-    "WireguardConfig",
-];
+/// Whether a kind of document configures a link. The name of the document is the name of the link.
+pub(crate) fn is_link(kind: &str) -> bool {
+    has_network(kind, &[Network::PhysicalLink, Network::CreatesLink])
+}
 
-/// The kinds of documents whose name is a virtual IP address.
-pub(crate) const VIRTUAL: [&str; 2] = ["HCloudVIPConfig", "Layer2VIPConfig"];
+/// Whether the name of a document of this kind is a virtual IP address.
+pub(crate) fn is_virtual_address(kind: &str) -> bool {
+    has_network(kind, &[Network::VirtualAddress])
+}
 
 const DEFAULT_KUBE_PRISM_PORT: u64 = 7445;
 const DEFAULT_API_SERVER_PORT: u16 = 6443;
@@ -99,7 +93,7 @@ pub fn virtual_addresses(config: &Config) -> Vec<IpAddr> {
 pub fn virtual_links(config: &Config) -> Vec<(IpAddr, String)> {
     let mut found: Vec<(Option<&str>, String)> = Vec::new();
     for document in config.documents() {
-        if VIRTUAL.contains(&document.kind()) {
+        if is_virtual_address(document.kind()) {
             let link = document.value()["link"].as_str().unwrap_or_default();
             found.push((document.name(), link.to_owned()));
         }
@@ -176,7 +170,7 @@ pub fn is_link_local(address: IpAddr) -> bool {
 fn links_of(document: &Document) -> Vec<Link> {
     let kind = document.kind();
     let value = document.value();
-    if LINKS.contains(&kind) {
+    if is_link(kind) {
         let mut link = link_in_separate_document(value);
         link.dummy = kind == "DummyLinkConfig";
         let peer = value["peer"]

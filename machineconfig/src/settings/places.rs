@@ -10,10 +10,11 @@ mod forms;
 pub(crate) use forms::complete_accounts;
 
 use crate::config::{Config, Document};
+use crate::merge::normalize;
 use crate::parse::yaml::Node;
 use crate::settings::encryption::{self, Encryption};
+use crate::settings::network;
 use crate::talos::schema::MAIN;
-use crate::{merge::normalize, settings::network};
 use forms::ValueType::{self, Authority, Certificates, Key, Plain};
 use serde_json::{Value, json};
 use std::borrow::Cow;

@@ -2,58 +2,48 @@
 //! from them.
 
 use crate::Config;
-use crate::talos::schema::{OLDEST_MINOR, minor};
-use ichor_crds::TalosClusterSpec;
-use std::sync::LazyLock;
+use crate::talos::releases::version::Minor;
+use crate::talos::releases::{self, RELEASES};
+use std::sync::OnceLock;
 
-/// Talos's default configuration for a version contract (`v1.9` to `v1.14`, with or without a patch version), with
+/// Talos's default configuration for a version contract (such as `v1.14`, with or without a patch version), with
 /// placeholders for secrets. `None` for other contracts.
 pub fn sample(contract: &str, control_plane: bool) -> Option<Config> {
-    default_config(minor(contract)?, control_plane).cloned()
+    default_config(Minor::of_contract(contract)?, control_plane).cloned()
 }
 
-/// Returns the contract of a cluster, such as `v1.14`. By default, it is the newest one that its Talos supports.
-pub fn contract_of(cluster: &TalosClusterSpec) -> &str {
-    let version = &cluster.talos_version;
-    let end = version.match_indices('.').nth(1);
-    let own = end.map_or(version.as_str(), |(end, _)| &version[..end]);
-    let newest = CONTRACTS.last().copied();
-    let newest = newest.filter(|newest| minor(newest) < minor(own));
-    let named = cluster.version_contract.as_deref();
-    named.or(newest).unwrap_or(own)
+pub(crate) fn default_config(contract: Minor, control_plane: bool) -> Option<&'static Config> {
+    static SAMPLES: BySample<Option<Config>> = BySample::new();
+    let parsed = SAMPLES.get_or_init(contract, control_plane, || {
+        let defaults = &releases::of(contract)?.defaults;
+        let text = if control_plane {
+            defaults.control_plane
+        } else {
+            defaults.worker
+        };
+        Config::parse(text).ok()
+    });
+    parsed?.as_ref()
 }
 
-pub(crate) fn default_config(minor: usize, control_plane: bool) -> Option<&'static Config> {
-    let [machine, worker] = SAMPLES.get(minor.checked_sub(OLDEST_MINOR)?)?;
-    let parsed = if control_plane { machine } else { worker };
-    parsed.as_ref()
+/// A value for each contract and role, which is computed on its first use.
+pub(crate) struct BySample<T>([[OnceLock<T>; 2]; RELEASES.len()]);
+
+impl<T> BySample<T> {
+    pub const fn new() -> Self {
+        Self([const { [OnceLock::new(), OnceLock::new()] }; RELEASES.len()])
+    }
+
+    /// Returns `None` if the contract is not supported.
+    pub fn get_or_init(
+        &self,
+        contract: Minor,
+        control_plane: bool,
+        compute: impl FnOnce() -> T,
+    ) -> Option<&T> {
+        let index = RELEASES
+            .iter()
+            .position(|release| release.minor == contract)?;
+        Some(self.0[index][usize::from(control_plane)].get_or_init(compute))
+    }
 }
-
-type Sample = LazyLock<Option<Config>>;
-
-macro_rules! sample {
-    ($version:literal, $role:literal) => {
-        LazyLock::new(|| {
-            let text = include_str!(concat!(
-                "../../data/samples/",
-                $version,
-                "-",
-                $role,
-                ".yaml"
-            ));
-            Config::parse(text).ok()
-        })
-    };
-}
-
-macro_rules! samples {
-    ($($version:literal),*) => {
-        /// The version contracts with a [`sample()`], in ascending order.
-        pub const CONTRACTS: &[&str] = &[$($version),*];
-
-        static SAMPLES: [[Sample; 2]; CONTRACTS.len()] =
-            [$([sample!($version, "controlplane"), sample!($version, "worker")]),*];
-    };
-}
-
-samples!["v1.9", "v1.10", "v1.11", "v1.12", "v1.13", "v1.14"];

@@ -1,8 +1,9 @@
 //! Reads and replaces the issuing CA and the accepted CAs in a configuration of any contract.
 
+use crate::Config;
 use crate::parse::limits::MAX_NODES;
+use crate::parse::yaml;
 use crate::talos::schema::MAIN;
-use crate::{Config, parse::yaml};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use ichor_crds::ClusterCa;
@@ -201,7 +202,8 @@ pub(crate) fn decoded(value: &Value) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{CONTRACTS, settings::sample};
+    use crate::CONTRACTS;
+    use crate::sample;
 
     fn pem(name: &str) -> String {
         format!("-----BEGIN CERTIFICATE-----\n{name}\n-----END CERTIFICATE-----\n")

@@ -1,11 +1,17 @@
 //! The types of Talos's documents, loaded once from `data/talos.json`, and those of the kubelet from `data/kubelet.json`.
+//!
+//! A field has two types. Ichor reads and writes it with a *loose* one, which no release changes, so that stored patches
+//! keep their bytes [same-input-same-bytes]. The *exact* one is Talos's. It gives findings, and decides about merges from
+//! contract v1.15 on. For most fields, both are the same.
 
-use serde_json::Value;
+use super::features::Feature;
+use super::kinds;
+use super::releases::version::{Minor, NEWEST_TALOS, OLDEST_TALOS};
+use super::table::{self, Redacted, Stored, Table};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::LazyLock;
 
-/// The name for the main document, which has no kind.
-pub(crate) const MAIN: &str = "v1alpha1";
+pub(crate) use kinds::MAIN;
 /// The struct with the settings of the kubelet.
 pub(crate) const KUBELET: &str = "kubelet.KubeletConfiguration";
 /// The fields of `machine.features` that protect the Talos API when they are true. A patch may only switch them on.
@@ -43,6 +49,11 @@ pub(crate) enum Type {
     Struct(String),
 }
 
+const INT64: Type = Type::Int {
+    min: i64::MIN,
+    max: i64::MAX.unsigned_abs(),
+};
+
 impl Type {
     /// The type of the value with this key; `None` for an unknown field.
     pub fn field(&'static self, key: &str) -> Option<&'static Self> {
@@ -55,12 +66,22 @@ impl Type {
         }
     }
 
+    /// Returns the type that Talos has for a field of this struct.
+    pub fn exact_field(&self, key: &str) -> Option<&'static Self> {
+        let Self::Struct(name) = self.without_pointer() else {
+            return None;
+        };
+        Some(&fields(name).get(key)?.exact.as_ref()?.ty)
+    }
+
     /// The minor version of Talos that has introduced a field of this type.
-    pub fn since(&self, key: &str) -> usize {
+    pub fn since(&self, key: &str) -> Minor {
         match self {
             Self::Pointer(inner) => inner.since(key),
-            Self::Struct(name) => fields(name).get(key).map_or(OLDEST_MINOR, |it| it.since),
-            _ => OLDEST_MINOR,
+            Self::Struct(name) => fields(name)
+                .get(key)
+                .map_or(OLDEST_TALOS, |it| it.origin.since),
+            _ => OLDEST_TALOS,
         }
     }
 
@@ -74,11 +95,28 @@ impl Type {
         }
     }
 
-    pub fn is_struct(&self) -> bool {
+    /// Returns the type with which a field is read that release 0.12.0 did not know. It keeps the spelling of values.
+    fn loosened(&self) -> Self {
         match self {
-            Self::Pointer(inner) => inner.is_struct(),
-            other => matches!(other, Self::Struct(_)),
+            Self::Pointer(inner) => Self::Pointer(inner.loosened().into()),
+            Self::List(of) => Self::List(of.loosened().into()),
+            Self::Map(of) => Self::Map(of.loosened().into()),
+            Self::Leaf(Leaf::Octal) => self.clone(),
+            Self::Leaf(_) | Self::Enum(_) => Self::Text,
+            Self::Int { .. } => INT64,
+            other => other.clone(),
         }
+    }
+
+    pub fn without_pointer(&self) -> &Self {
+        match self {
+            Self::Pointer(inner) => inner,
+            other => other,
+        }
+    }
+
+    pub fn is_struct(&self) -> bool {
+        matches!(self.without_pointer(), Self::Struct(_))
     }
 }
 
@@ -94,18 +132,87 @@ pub(crate) enum Leaf {
     DiskSize,
     Duration,
     HardwareAddress,
+    /// A mode of a file, which Talos reads only in octal notation.
+    Octal,
     PortRange,
     Prefix,
     Size,
     Url,
 }
 
+/// The rules by which patches are merged, which depend on the contract [patch-like-talos].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Merging(Option<Minor>);
+
+impl Merging {
+    /// The rules of the newest talosctl that Ichor knows.
+    pub const TALOSCTL: Self = Self(Some(NEWEST_TALOS));
+
+    /// Returns the rules of a contract.
+    pub fn of(contract: &str) -> Self {
+        Self(
+            Minor::of_contract(contract)
+                .filter(|release| Feature::ExactMerges.is_in_release(*release)),
+        )
+    }
+
+    /// Whether the rules are those of a release of Talos, and not those of Ichor 0.12.0.
+    pub(crate) fn is_exact(self) -> bool {
+        self.0.is_some()
+    }
+
+    /// Whether a kind or a field is merged by its type. One that came later is merged without, as it was while only an
+    /// annotation allowed it.
+    fn knows(self, origin: Origin) -> bool {
+        self.0
+            .map_or(origin.is_stored, |release| origin.since <= release)
+    }
+}
+
+/// When a kind or a field has appeared.
+#[derive(Clone, Copy)]
+pub(crate) struct Origin {
+    /// The minor release of Talos that has introduced it.
+    pub since: Minor,
+    /// Whether Ichor 0.12.0 knew it.
+    is_stored: bool,
+}
+
 pub(crate) struct Field {
+    /// The loose type.
     pub ty: Type,
-    /// The patch replaces the old value instead of merging it.
+    /// Whether a patch replaces the old value under the contracts without exact merges.
+    replace: bool,
+    /// `None` if Talos has no such field, but stored patches may.
+    pub exact: Option<Exact>,
+    /// Whether an empty value means something else than a missing one, although the loose type does not show that.
+    pub keeps_empty: bool,
+    pub origin: Origin,
+}
+
+/// A field as Talos has it.
+pub(crate) struct Exact {
+    pub ty: Type,
+    /// Whether a patch replaces the old value instead of merging into it.
     pub replace: bool,
-    /// The minor version of Talos that has introduced it.
-    pub since: usize,
+}
+
+impl Field {
+    /// Returns the type by which the field is merged, and whether a patch replaces it. `None` if it is merged without a type.
+    pub fn merged_as(&self, merging: Merging) -> Option<(&Type, bool)> {
+        if !merging.knows(self.origin) {
+            None
+        } else if merging.is_exact() {
+            self.exact.as_ref().map(|exact| (&exact.ty, exact.replace))
+        } else {
+            Some((&self.ty, self.replace))
+        }
+    }
+
+    /// Returns the type through which a deletion finds its target.
+    pub fn deleted_as(&self, merging: Merging) -> &Type {
+        self.merged_as(merging).map_or(&self.ty, |(ty, _)| ty)
+    }
 }
 
 /// A list whose items are merged by the first of these fields that the patch's item has.
@@ -114,73 +221,71 @@ pub(crate) struct Keyed {
     pub by: Vec<String>,
     /// The patch's item replaces the old one.
     pub replace: bool,
+    /// Items without a key are appended, instead of matching each other.
+    pub allows_unnamed: bool,
 }
 
 pub(crate) struct Kind {
     pub ty: Type,
     pub named: bool,
+    /// The kinds that may not have a document with the same name.
     pub conflicts: Vec<String>,
-    /// The minor version of Talos that has introduced it.
-    pub since: usize,
+    pub is_for_control_planes: bool,
+    pub redacted: Vec<Redacted>,
+    pub origin: Origin,
 }
 
-#[derive(Default)]
-pub(crate) struct Schema {
-    kinds: HashMap<String, Kind>,
-    structs: HashMap<String, BTreeMap<String, Field>>,
-    lists: HashMap<String, Keyed>,
-    enums: HashMap<String, Vec<String>>,
-}
-
-static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
-    // If the table is invalid, no kind is known and everything is rejected. A test loads it.
-    let table = serde_json::from_str(include_str!("../../data/talos.json"));
-    let mut schema = table.map_or_default(|table| Schema::read(&table));
-    for (minor, name) in introductions() {
-        if let Some(since) = schema.since_mut(&name) {
-            *since = minor;
+impl Kind {
+    /// Returns the type by which a document is merged.
+    pub fn merged_as(&self, merging: Merging) -> &Type {
+        if merging.knows(self.origin) {
+            &self.ty
+        } else {
+            &Type::Any
         }
     }
-    schema
-});
+}
+
+struct Schema {
+    kinds: BTreeMap<&'static str, Kind>,
+    structs: HashMap<&'static str, BTreeMap<String, Field>>,
+    lists: HashMap<&'static str, Keyed>,
+    table: Table,
+}
+
+/// The tags of fields that Ichor follows.
+pub(crate) const TAGS: [&str; 2] = [REPLACE, "omitonlyifnil"];
+const REPLACE: &str = "replace";
+
+static SCHEMA: LazyLock<Schema> = LazyLock::new(|| Schema::read(table::talos(), &table::stored()));
 
 /// A separate table, because no document refers to these types, and their fields are none of Talos.
-static KUBELET_SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
-    let table = serde_json::from_str(include_str!("../../data/kubelet.json"));
-    table.map_or_default(|table| Schema::read(&table))
-});
-
-/// The minor version of the oldest supported contract.
-pub(crate) const OLDEST_MINOR: usize = 9;
-
-/// The minor version of a contract of Talos 1.
-pub(crate) fn minor(contract: &str) -> Option<usize> {
-    let mut parts = contract.trim_start_matches('v').splitn(3, '.');
-    if parts.next() != Some("1") {
-        return None;
-    }
-    parts.next()?.parse().ok()
-}
-
-/// Kinds, and fields as `package.Struct.field`, each with the minor version of Talos that has introduced it.
-fn introductions() -> Vec<(usize, String)> {
-    let releases: BTreeMap<String, Vec<String>> =
-        serde_json::from_str(include_str!("../../data/since.json")).unwrap_or_default();
-    let each = releases.into_iter().flat_map(|(release, names)| {
-        let since = minor(&release);
-        names
-            .into_iter()
-            .filter_map(move |name| Some((since?, name)))
-    });
-    each.collect()
-}
+static KUBELET_SCHEMA: LazyLock<Schema> =
+    LazyLock::new(|| Schema::read(table::kubelet(), &Stored::default()));
 
 pub(crate) fn kind(name: &str) -> Option<&'static Kind> {
     SCHEMA.kinds.get(name)
 }
 
-pub(crate) fn kinds() -> impl Iterator<Item = &'static String> {
-    SCHEMA.kinds.keys()
+pub(crate) fn kinds() -> impl Iterator<Item = (&'static str, &'static Kind)> {
+    SCHEMA.kinds.iter().map(|(name, kind)| (*name, kind))
+}
+
+/// The kinds that Talos rejects on a worker.
+pub(crate) fn control_plane_kinds() -> impl Iterator<Item = &'static str> {
+    kinds()
+        .filter(|(_, kind)| kind.is_for_control_planes)
+        .map(|(name, _)| name)
+}
+
+/// Whether Talos rejects a kind on a worker.
+pub fn is_for_control_planes(name: &str) -> bool {
+    kind(name).is_some_and(|kind| kind.is_for_control_planes)
+}
+
+/// The field of a struct whose text may be written instead of the struct.
+pub(crate) fn shorthand(name: &str) -> Option<&'static str> {
+    SCHEMA.table.shorthands.get(name).copied()
 }
 
 /// The fields of a struct; none if it is unknown.
@@ -203,70 +308,126 @@ pub(crate) fn keyed(name: &str) -> Option<&'static Keyed> {
 
 /// The names of an enumeration, starting with the zero value.
 pub(crate) fn names(name: &str) -> &'static [String] {
-    SCHEMA.enums.get(name).map_or(&[], Vec::as_slice)
+    SCHEMA.table.enums.get(name).map_or(&[], Vec::as_slice)
 }
 
 impl Schema {
-    fn since_mut(&mut self, name: &str) -> Option<&mut usize> {
-        Some(match name.rsplit_once('.') {
-            Some((parent, field)) => &mut self.structs.get_mut(parent)?.get_mut(field)?.since,
-            None => &mut self.kinds.get_mut(name)?.since,
-        })
-    }
-
-    fn read(table: &Value) -> Self {
-        let mut schema = Self {
-            enums: entries(&table["enums"], texts),
-            ..Self::default()
-        };
-        let lists = &table["lists"];
-        let ty = |notation: &Value| {
-            let text = notation.as_str().unwrap_or_default();
-            parse(text, lists, &schema.enums)
-        };
-        let read_lists = entries(lists, |list| Keyed {
-            of: ty(&list["of"]),
-            by: texts(&list["by"]),
-            replace: list["replace"] == true,
-        });
-        let kinds = entries(&table["kinds"], |kind| Kind {
-            ty: ty(&kind["type"]),
-            named: kind["named"] == true,
-            conflicts: texts(&kind["conflicts"]),
-            since: OLDEST_MINOR,
-        });
-        let structs = entries(&table["structs"], |fields| {
-            entries(fields, |notation| {
-                let text = notation.as_str().unwrap_or_default();
-                Field {
-                    ty: parse(text.trim_end_matches(" replace"), lists, &schema.enums),
-                    replace: text.ends_with(" replace"),
-                    since: OLDEST_MINOR,
-                }
-            })
+    fn read(table: Table, stored: &Stored) -> Self {
+        let releases: HashMap<&str, Minor> = table::introductions()
             .into_iter()
-            .collect()
+            .filter_map(|(release, names)| Some((Minor::of_release(release)?, names)))
+            .flat_map(|(release, names)| names.into_iter().map(move |name| (name, release)))
+            .collect();
+        let origin = |name: &str, was_unknown: bool| {
+            let since = releases.get(name).copied().unwrap_or(OLDEST_TALOS);
+            let is_stored = !was_unknown && since <= Feature::ExactMerges.since().minor;
+            Origin { since, is_stored }
+        };
+        let may_conflict = |kind: &str| !stored.kinds_without_conflicts.contains(&kind);
+        // A kind that nobody has judged stays unknown, so that a new table alone removes no guard.
+        let judged = table
+            .kinds
+            .iter()
+            .filter(|(name, _)| kinds::of(name).is_some());
+        let kinds = judged.map(|(name, entry)| {
+            let conflicts = entry
+                .conflicts
+                .iter()
+                .filter(|other| may_conflict(name) && may_conflict(other));
+            let kind = Kind {
+                ty: parse(entry.r#type, &table),
+                named: entry.named,
+                conflicts: conflicts.cloned().collect(),
+                is_for_control_planes: entry.control_plane_only,
+                redacted: entry.redacted.clone(),
+                origin: origin(name, stored.unknown_kinds.contains(name)),
+            };
+            (*name, kind)
         });
-        (schema.lists, schema.kinds, schema.structs) = (read_lists, kinds, structs);
-        schema
+        let lists = table.lists.iter().map(|(name, list)| {
+            let keyed = Keyed {
+                of: parse(list.of, &table),
+                by: list.by.clone(),
+                replace: list.replace,
+                allows_unnamed: list.unnamed,
+            };
+            (*name, keyed)
+        });
+        let mut structs: HashMap<_, BTreeMap<_, _>> = HashMap::new();
+        let mut path = String::new();
+        for (name, fields) in &table.structs {
+            let read = structs.entry(*name).or_default();
+            for (key, notation) in fields {
+                path.clear();
+                path.extend([name, ".", key]);
+                let earlier = stored.fields.get(path.as_str()).copied();
+                let origin = origin(&path, earlier == Some(None));
+                let loose = earlier
+                    .unwrap_or(Some(notation))
+                    .filter(|_| origin.is_stored);
+                read.insert(
+                    (*key).to_owned(),
+                    Field::read(loose, Some(notation), origin, &table),
+                );
+            }
+        }
+        for (path, notation) in &stored.fields {
+            if let Some((name, key)) = path.rsplit_once('.')
+                && let Some(fields) = structs.get_mut(name)
+                && !fields.contains_key(key)
+            {
+                fields.insert(
+                    key.to_owned(),
+                    Field::read(*notation, None, origin(path, false), &table),
+                );
+            }
+        }
+        Self {
+            kinds: kinds.collect(),
+            lists: lists.collect(),
+            structs,
+            table,
+        }
     }
 }
 
-fn entries<T>(map: &Value, read: impl Fn(&Value) -> T) -> HashMap<String, T> {
-    let fields = map.as_object().into_iter().flatten();
-    fields.map(|(k, v)| (k.clone(), read(v))).collect()
-}
-
-fn texts(list: &Value) -> Vec<String> {
-    let items = list.as_array().into_iter().flatten();
-    items
-        .filter_map(|it| it.as_str().map(str::to_owned))
-        .collect()
+impl Field {
+    /// Reads the notations of a field. Without a loose one, the loose type follows from the exact one.
+    fn read(loose: Option<&str>, exact: Option<&str>, origin: Origin, table: &Table) -> Self {
+        let has_tag = |notation: &str, tag: &str| notation.split(' ').any(|word| word == tag);
+        let read = |notation: &str| Exact {
+            ty: parse(notation.split(' ').next().unwrap_or_default(), table),
+            replace: has_tag(notation, REPLACE),
+        };
+        // Without `replace`, an empty list only keeps its spelling.
+        let clears_list =
+            exact.is_some_and(|notation| TAGS.iter().all(|tag| has_tag(notation, tag)));
+        let exact = exact.map(read);
+        let Exact { ty, replace } = loose.map_or_else(
+            || Exact {
+                ty: exact
+                    .as_ref()
+                    .map_or(Type::Any, |exact| exact.ty.loosened()),
+                replace: false,
+            },
+            read,
+        );
+        let is_pointer = exact
+            .as_ref()
+            .is_some_and(|exact| matches!(exact.ty, Type::Pointer(_)));
+        Self {
+            keeps_empty: clears_list || (is_pointer && matches!(ty, Type::Int { .. })),
+            ty,
+            replace,
+            exact,
+            origin,
+        }
+    }
 }
 
 /// Parses the notation of a type: `*` pointer, `[]` list, `map[]` map by name, then a keyword or the name of a type.
-fn parse(text: &str, lists: &Value, enums: &HashMap<String, Vec<String>>) -> Type {
-    let inner = |rest| Box::new(parse(rest, lists, enums));
+fn parse(text: &str, table: &Table) -> Type {
+    let inner = |rest| Box::new(parse(rest, table));
     if let Some(rest) = text.strip_prefix('*') {
         return Type::Pointer(inner(rest));
     }
@@ -281,7 +442,7 @@ fn parse(text: &str, lists: &Value, enums: &HashMap<String, Vec<String>>) -> Typ
         "string" => Type::Text,
         "trimmed" => Type::Trimmed,
         "bool" => Type::Bool,
-        "int" | "int64" => int(i64::MIN, i64::MAX.unsigned_abs()),
+        "int" | "int64" => INT64,
         "int32" => int(i32::MIN.into(), i32::MAX.unsigned_abs().into()),
         "int16" => int(i16::MIN.into(), i16::MAX.unsigned_abs().into()),
         "int8" => int(i8::MIN.into(), i8::MAX.unsigned_abs().into()),
@@ -302,15 +463,16 @@ fn parse(text: &str, lists: &Value, enums: &HashMap<String, Vec<String>>) -> Typ
         "disksize" => Type::Leaf(Leaf::DiskSize),
         "duration" => Type::Leaf(Leaf::Duration),
         "hardwareaddress" => Type::Leaf(Leaf::HardwareAddress),
+        "octal" => Type::Leaf(Leaf::Octal),
         "portrange" => Type::Leaf(Leaf::PortRange),
         "prefix" => Type::Leaf(Leaf::Prefix),
         "size" => Type::Leaf(Leaf::Size),
         "url" => Type::Leaf(Leaf::Url),
-        name if name.starts_with("pem ") => {
-            Type::Pem(name.split(' ').skip(1).map(str::to_owned).collect())
+        name if let Some(fields) = name.strip_prefix("pem:") => {
+            Type::Pem(fields.split(',').map(str::to_owned).collect())
         }
-        name if lists.get(name).is_some() => Type::Keyed(name.to_owned()),
-        name if enums.contains_key(name) => Type::Enum(name.to_owned()),
+        name if table.lists.contains_key(name) => Type::Keyed(name.to_owned()),
+        name if table.enums.contains_key(name) => Type::Enum(name.to_owned()),
         name => Type::Struct(name.to_owned()),
     }
 }
@@ -321,14 +483,20 @@ mod tests {
 
     #[test]
     fn every_introduced_kind_and_field_exists() {
-        let all = introductions();
-        assert!(all.len() > 100);
-        for (minor, name) in all {
-            let since = match name.rsplit_once('.') {
-                Some((parent, field)) => fields(parent).get(field).map(|it| it.since),
-                None => kind(&name).map(|it| it.since),
-            };
-            assert_eq!(since, Some(minor), "{name}");
+        let all = table::introductions();
+        assert!(all.len() > 5);
+        for (release, names) in all {
+            for name in names {
+                let origin = match name.rsplit_once('.') {
+                    Some((parent, field)) => fields(parent).get(field).map(|it| it.origin),
+                    None => kind(name).map(|it| it.origin),
+                };
+                assert_eq!(
+                    origin.map(|it| it.since),
+                    Minor::of_release(release),
+                    "{name}"
+                );
+            }
         }
     }
 
@@ -339,7 +507,8 @@ mod tests {
             match ty {
                 Type::Pointer(inner) | Type::List(inner) | Type::Map(inner) => known(inner),
                 Type::Struct(name) => {
-                    SCHEMA.structs.contains_key(name) || KUBELET_SCHEMA.structs.contains_key(name)
+                    SCHEMA.structs.contains_key(name.as_str())
+                        || KUBELET_SCHEMA.structs.contains_key(name.as_str())
                 }
                 Type::Keyed(name) => keyed(name).is_some_and(|it| known(&it.of)),
                 _ => true,

@@ -81,12 +81,10 @@ impl Objects {
         self.render_running(Running::default())
     }
 
-    /// Renders a configuration. Up to contract v1.13, where the types of the oracle end, Talos must accept it.
+    /// Renders a configuration, which Talos must accept.
     pub fn render_running(&self, running: Running<'_>) -> Result<Config, RenderError> {
         let config = self.render_unchecked(running)?;
-        if self.cluster.spec.version_contract.as_deref() != Some("v1.14") {
-            validate(&[config.to_yaml()]);
-        }
+        validate(&[config.to_yaml()]);
         Ok(config)
     }
 

@@ -138,7 +138,7 @@ mod tests {
         let now = crate::runtime::clock::now();
         let saved = format!("\u{feff}# keys\r\n{}", old.replace('\n', "\r\n"));
         let previous = CaPair::read(old.as_bytes(), Part::TalosApi).expect("a CA");
-        let new = CaPair::create(Part::TalosApi, now).expect("a CA");
+        let new = CaPair::create(Part::TalosApi, previous.kind(), now).expect("a CA");
         let file = |pair: &CaPair, into: &str| {
             pair.put_into(into.as_bytes(), None)
                 .expect("a file")

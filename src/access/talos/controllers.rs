@@ -4,21 +4,28 @@
 use super::failure::ReadError;
 use super::machines::{Machine, Machines};
 use super::time_servers::{TIME_CHECK_TIMEOUT, TIME_QUERIES, stay_silent};
+use super::user_volumes::declared_volumes;
 use crate::access::clusters::Managed;
+use crate::runtime::clock;
 use ichor_core::MachineExt as _;
 use ichor_core::common::text::field;
-use ichor_core::config::breaking;
+use ichor_core::config::breaking::{self, Obstacle};
+use ichor_core::config::etcd;
 use ichor_core::config::links::{Address, Link, Network};
 use ichor_core::config::risks::subnet_lists_of_boot;
 use ichor_core::config::subnets::SubnetList;
+use ichor_core::config::volumes::uses_tpm;
 use ichor_core::last_change::LastChange;
 use ichor_core::machines::ControllerLog;
 use ichor_core::operations::preflight::{BootSource, needs_time_servers};
 use ichor_core::talos::controllers::{self, Event, Failed, NextBoot, Subnets};
 use ichor_core::talos::time_sync::TimeServers;
+use ichor_core::talos::tpm;
+use ichor_core::talos::volumes::Volumes;
 use ichor_crds::{NodeAddress, TalosMachine};
 use ichor_machineconfig::Config;
 use ichor_talos::{Connection, TalosError};
+use std::net::IpAddr;
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -73,6 +80,30 @@ impl Machines {
             .await
             .ok_or(UNREADABLE)?;
         next_boot(&connection, machine, BootSource::of_reboot(machine), render).await
+    }
+
+    /// Reads the floating addresses of a machine. Returns `None` if it does not respond.
+    pub async fn floating_addresses(
+        &self,
+        cluster: &Managed,
+        machine: &TalosMachine,
+    ) -> Option<Vec<IpAddr>> {
+        floating_addresses(&self.dial_unverified(cluster, machine).await?).await
+    }
+
+    /// Reads the configuration that a machine runs, without a check of its identity.
+    pub async fn running_config(
+        &self,
+        cluster: &Managed,
+        machine: &TalosMachine,
+    ) -> Option<Config> {
+        let connection = self.dial_unverified(cluster, machine).await?;
+        parse(
+            timeout(READ_TIMEOUT, connection.configuration())
+                .await
+                .ok()?
+                .ok()?,
+        )
     }
 
     /// Connects to the address of a machine, without a check of its identity.
@@ -221,17 +252,20 @@ async fn check_settings(
             boot.staged = next.map(|next| controllers::staged(running, next));
             let lists = subnet_lists_of_boot(machine, &LastChange::of(machine), running, next);
             boot.subnets = check_subnets(connection, &lists).await;
-            boot.obstacles =
-                breaking::obstacles(next.unwrap_or(running), machine.is_control_plane());
+            let next = next.unwrap_or(running);
+            boot.obstacles = obstacles(running, next, machine);
+            add_volumes_and_addresses(connection, [running, next], machine, &mut boot).await;
         }
         match failed_controllers(connection).await {
             Ok(failed) => boot.failed = failed,
-            // The caller turns an error into a mere warning, but a subnet without an address must
-            // block the reboot. Return that finding even if the log is unreadable.
-            Err(_) if matches!(boot.subnets, Subnets::WithoutAddress(_)) => {}
+            // The caller turns an error into a mere warning, but a subnet without an address and a failed
+            // volume must block the reboot. Return these findings even if the log is unreadable.
+            Err(_)
+                if matches!(boot.subnets, Subnets::WithoutAddress(_))
+                    || !boot.tpm_obstacles.is_empty() => {}
             Err(error) => return Err(error),
         }
-        if boot.failed.iter().any(Failed::breaks_boot) {
+        if boot.failed.iter().any(Failed::breaks_boot) || !boot.tpm_obstacles.is_empty() {
             boot.lacks_cri = connection.service_states().await.is_ok_and(|services| {
                 !services
                     .iter()
@@ -244,6 +278,46 @@ async fn check_settings(
         Ok(Ok(boot)) => Ok(boot),
         Ok(Err(_)) | Err(_) => Err(UNREADABLE.to_owned()),
     }
+}
+
+/// Returns the obstacles of the next configuration. The installer reads the running one, so that counts, too.
+fn obstacles(running: &Config, next: &Config, machine: &TalosMachine) -> Vec<Obstacle> {
+    let mut found = breaking::obstacles(next, machine.is_control_plane());
+    for obstacle in breaking::obstacles(running, machine.is_control_plane()) {
+        if obstacle.stops_installer && !found.contains(&obstacle) {
+            found.push(obstacle);
+        }
+    }
+    found
+}
+
+/// Adds the volumes with a TPM key that would not open, and the addresses at which etcd would listen.
+async fn add_volumes_and_addresses(
+    connection: &Connection,
+    [running, next]: [&Config; 2],
+    machine: &TalosMachine,
+    boot: &mut NextBoot,
+) {
+    if uses_tpm(next) {
+        let read = async { tokio::join!(declared_volumes(connection), connection.can_use_tpm()) };
+        // As for the subnets, a hanging call must not use up the time of all checks.
+        boot.tpm_obstacles = match timeout(READ_TIMEOUT / 3, Box::pin(read)).await {
+            Ok((volumes, Ok(can_use_tpm))) => tpm::obstacles(running, next, &volumes, can_use_tpm),
+            Ok((_, Err(_))) | Err(_) => tpm::obstacles(running, next, &Volumes::Unreadable, true),
+        };
+    }
+    if machine.is_control_plane() {
+        boot.etcd_subnets = etcd::listen_subnets(next);
+    }
+    if !boot.etcd_subnets.is_empty() {
+        boot.floating
+            .add(floating_addresses(connection).await.as_deref());
+    }
+}
+
+async fn floating_addresses(connection: &Connection) -> Option<Vec<IpAddr>> {
+    let addresses = timeout(READ_TIMEOUT / 4, connection.addresses()).await;
+    Some(addresses.ok()?.ok()?.floating)
 }
 
 /// Checks that each list of subnets matches at least one current address of the machine.
@@ -313,10 +387,17 @@ async fn failed_controllers(connection: &Connection) -> Result<Vec<Failed>, Talo
 
 async fn read_events(connection: &Connection) -> Result<Vec<Event>, TalosError> {
     let read = connection.controller_events(&controllers::names()).await?;
-    let events = read.into_iter().map(|event| Event {
-        controller: event.controller,
-        at: event.at,
-        is_failure: event.is_failure,
+    let events = read.into_iter().flat_map(|logged| {
+        let event = Event {
+            controller: logged.controller,
+            at: logged.at,
+            is_failure: logged.is_failure,
+        };
+        if logged.is_repeated {
+            controllers::attempt(event, clock::now())
+        } else {
+            vec![event]
+        }
     });
     Ok(events.collect())
 }

@@ -10,11 +10,11 @@ use crate::runtime::clock;
 use futures::StreamExt as _;
 use ichor_certs::Role;
 use ichor_core::cluster::dead_members;
-use ichor_core::cluster::etcd::{Candidate, Etcd, Member, Replies, conclude, hex};
+use ichor_core::cluster::etcd::{Candidate, Etcd, Member, Replies, Standing, conclude, hex};
 use ichor_core::machines::is_locked_out;
 use ichor_core::machines::may_be_joining;
 use ichor_crds::{MachineRole, NodeAddress, TalosMachine};
-use ichor_talos::{Connection, Kind};
+use ichor_talos::{Connection, Kind, Membership, MembershipPhase};
 use kube::ResourceExt;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -36,7 +36,12 @@ impl Machines {
             last,
             ungraceful,
         };
-        let own = own_replies(connection).await?;
+        let (mut own, membership) = tokio::try_join!(own_replies(connection), async {
+            Ok(connection.etcd_membership().await?)
+        })?;
+        own.member = own
+            .member
+            .or(membership.as_ref().and_then(|it| it.member_id));
         let addresses = match managed {
             Some(cluster) => self.approved_control_planes(&cluster.name, candidate.address),
             None if access.pasted => peers(&own.members, candidate.address),
@@ -50,6 +55,7 @@ impl Machines {
         let others: Vec<Replies> = others.collect().await;
         let mut etcd =
             conclude(&own, &others, &addresses, candidate).map_err(ReadError::Machine)?;
+        etcd.standing = membership.as_ref().map_or_default(standing);
         etcd.alone = managed.is_some() && addresses.is_empty();
         etcd.joining = managed.and_then(|cluster| self.joining(&cluster.name, &addresses));
         etcd.locked_out = managed.and_then(|cluster| self.locked_out(&cluster.name));
@@ -118,6 +124,15 @@ impl Machines {
             (machine.is_approved() && control_plane && address != without).then_some(address)
         })
         .collect()
+    }
+}
+
+fn standing(membership: &Membership) -> Standing {
+    match (membership.phase, membership.member_id) {
+        (MembershipPhase::Learner, _) => Standing::Learner,
+        (MembershipPhase::Member | MembershipPhase::Leaving, Some(_)) => Standing::HasRun,
+        (MembershipPhase::Member | MembershipPhase::Leaving, None)
+        | (MembershipPhase::Joining | MembershipPhase::Preparing, _) => Standing::NeverRan,
     }
 }
 

@@ -10,6 +10,7 @@ use crate::runtime::clock;
 use futures::future::join_all;
 use ichor_core::cluster::nodes::Capacity;
 use ichor_core::common::text::{field, listed};
+use ichor_core::common::version::Feature;
 use ichor_core::config::links::Links;
 use ichor_core::machines::Servers;
 use ichor_core::talos::crash_loop::Exits;
@@ -65,6 +66,8 @@ impl Machine {
             (health.etcd, health.database) = self.etcd_member().await?;
         }
         if health.etcd == Etcd::Member {
+            health.has_outdated_etcd = Feature::EtcdControllers.is_in(&self.description.version)
+                && self.connection.has_outdated_etcd().await?;
             let node = self.description.node_name.as_deref().unwrap_or_default();
             health.api_server =
                 match Box::pin(self.connection.api_server(node, clock::now())).await? {
@@ -229,6 +232,11 @@ impl Machines {
         let description = &machine.description;
         let stage = description.stage.as_deref().unwrap_or("unknown");
         if stage != "running" {
+            if Feature::TpmLock.is_in(&description.version)
+                && let Some(blocker) = Box::pin(machine.declared_volumes()).await.boot_blocker()
+            {
+                return Some(blocker);
+            }
             let waiting = Box::pin(machine.waiting_services_clause())
                 .await
                 .unwrap_or_default();

@@ -7,11 +7,9 @@
 use super::failure::ReadError;
 use super::machines::Machine;
 use ichor_core::common::text::remote;
-use ichor_core::common::version::Minor;
+use ichor_core::common::version::Feature;
 use ichor_talos::{Connection, Log, Stage, TalosError};
 
-/// The first version that reports an `UnattendedInstallConfig`.
-const UNATTENDED_INSTALL: Minor = Minor::new(1, 14);
 /// Maximum number of bytes that are read of a log. Talos keeps about one megabyte.
 const LOG_BYTES_MAX: usize = 4 << 20;
 /// The prefix with which Talos logs the cause of a retry. Each cause is logged only the first time.
@@ -35,7 +33,7 @@ pub async fn installation_error(connection: &Connection) -> Result<Option<String
     let (stage, version) = tokio::try_join!(connection.stage(), connection.version())?;
     let error = if stage == Stage::Installing {
         failed_pull(&read_log(connection.kernel_log(true, false)).await?)
-    } else if Minor::of(&version.tag) >= Some(UNATTENDED_INSTALL) {
+    } else if Feature::UnattendedInstall.is_in(&version.tag) {
         unattended_error(connection).await?
     } else {
         None

@@ -15,16 +15,17 @@ use ichor_core::config::configuration::{hash, kubernetes_version};
 use ichor_core::config::encryption;
 use ichor_core::config::install_settings::InstallSettings;
 use ichor_core::config::risks::cluster_settings;
+use ichor_core::config::volumes::declares_volumes;
 use ichor_core::machines::{
     ControlPlaneSettings, Discovered, RunningConfiguration, Trace, control_plane_keys,
     first_settings_record, is_same,
 };
 use ichor_core::talos::calls::Answer;
 use ichor_core::talos::health::Etcd;
-use ichor_core::talos::volumes::declares_volumes;
+use ichor_core::talos::hosted;
 use ichor_crds::{EtcdDatabase, NodeAddress, TalosMachine};
 use ichor_machineconfig::{Config, network};
-use ichor_talos::{Connection, EtcdStatus, Kind, TalosError};
+use ichor_talos::{Connection, EtcdStatus, Kind, MembershipPhase, TalosError};
 use std::net::IpAddr;
 
 /// Maximum number of virtual IP addresses in a status.
@@ -108,7 +109,7 @@ impl Machines {
         Ok(match member(&connection).await? {
             Etcd::Absent if matches!(connection.is_etcd_empty().await, Ok(true)) => Trace::Idle,
             // While the machine starts, the volume with the data may not be mounted yet.
-            Etcd::Absent | Etcd::Starting | Etcd::NotRead => Trace::Data,
+            Etcd::Absent | Etcd::Starting | Etcd::Stopped | Etcd::NotRead => Trace::Data,
             Etcd::Learner | Etcd::Unhealthy | Etcd::Member => Trace::Etcd,
         })
     }
@@ -147,7 +148,8 @@ pub(super) fn configuration(
             .map(|it| Box::new(first_settings_record(it))),
         lacks_rbac: config.as_ref().is_some_and(lacks_rbac),
         has_volumes: config.as_ref().is_some_and(declares_volumes),
-        keys,
+        hosted: config.as_ref().and_then(hosted::declared),
+        keys: keys.map(String::into_boxed_str),
     }
 }
 
@@ -175,11 +177,17 @@ async fn member_with_status(
         tokio::try_join!(connection.services(), connection.etcd_local_member_id())?;
     let runs = |id: &str| services.iter().any(|service| service.id == id);
     if !runs("etcd") {
-        let etcd = match local {
+        let phase = connection
+            .etcd_membership()
+            .await?
+            .map(|membership| membership.phase);
+        let etcd = match phase {
             // It was a member a moment ago.
-            Some(_) => Etcd::Unhealthy,
-            None if may_start_etcd(runs) => Etcd::Absent,
-            None => Etcd::Starting,
+            _ if local.is_some() => Etcd::Unhealthy,
+            Some(MembershipPhase::Member | MembershipPhase::Leaving) => Etcd::Stopped,
+            Some(MembershipPhase::Learner) => Etcd::Learner,
+            Some(MembershipPhase::Joining) | None if may_start_etcd(runs) => Etcd::Absent,
+            Some(MembershipPhase::Joining | MembershipPhase::Preparing) | None => Etcd::Starting,
         };
         return Ok((etcd, None));
     }

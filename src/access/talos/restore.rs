@@ -14,6 +14,7 @@ use futures::stream;
 use ichor_certs::bundle::SecretsBundle;
 use ichor_certs::mint::{Role, mint_client};
 use ichor_core::backup::Owner;
+use ichor_core::common::text::remote;
 use ichor_core::machines::is_same;
 use ichor_core::operations::steps::{Contact, EtcdData, EtcdHost, RestoreAction, StepError};
 use ichor_core::talos::calls::Cause;
@@ -86,6 +87,7 @@ async fn read_host(connection: &Connection, machine: &TalosMachine) -> Result<Et
         boot_id: id(boot_id),
         stage: stage(reported_stage),
         etcd: EtcdData::Worker,
+        recovery_error: None,
         has_etcd_partition: false,
         is_init: false,
     };
@@ -96,6 +98,10 @@ async fn read_host(connection: &Connection, machine: &TalosMachine) -> Result<Et
             has_etcd_partition: volumes::separate(&connection.volumes().await?)
                 .any(|label| label == "ETCD"),
             is_init: connection.is_init().await?,
+            recovery_error: connection
+                .etcd_membership()
+                .await?
+                .and_then(|it| Some(remote(&it.recovery_error?))),
             etcd: etcd_data(connection).await?,
             ..without_etcd
         }),
@@ -109,7 +115,7 @@ async fn etcd_data(connection: &Connection) -> Result<EtcdData, ReadError> {
             Ok(false) => EtcdData::NotVoting,
             Err(_) => EtcdData::Unlisted,
         },
-        Etcd::Learner | Etcd::Unhealthy => EtcdData::NotVoting,
+        Etcd::Learner | Etcd::Stopped | Etcd::Unhealthy => EtcdData::NotVoting,
         Etcd::Starting | Etcd::NotRead => EtcdData::Starting,
         Etcd::Member => EtcdData::Voting,
     })

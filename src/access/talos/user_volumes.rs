@@ -10,32 +10,92 @@ use super::volumes::disk_of;
 use crate::access::clusters::Managed;
 use ichor_certs::Role;
 use ichor_core::common::text::remote;
+use ichor_core::config::configuration::VolumeTrial;
 use ichor_core::machines::is_same;
 use ichor_core::machines::storages::Volume;
-use ichor_core::talos::calls::Cause;
+use ichor_core::talos::calls::{Answer, Cause};
+use ichor_core::talos::tpm;
 use ichor_core::talos::volumes::{VolumeStatus, Volumes, is_disk_gone};
 use ichor_crds::TalosMachine;
 use ichor_talos::{Connection, TalosError};
 use std::collections::HashMap;
+use std::time::Duration;
 
 /// The prefix that Talos adds to the name of a user volume.
 const USER_VOLUME_PREFIX: &str = "u-";
+
+/// Time after which Talos takes back the volumes of a try. Their partitions stay.
+const VOLUME_TRY: Duration = Duration::from_secs(15);
+const VOLUME_POLL: Duration = Duration::from_millis(500);
 
 impl Machine {
     /// Checks the volumes that the machine's configuration declares, and returns those that do not
     /// work. Returns [`Volumes::Unreadable`] if a read from Talos fails.
     pub(crate) async fn declared_volumes(&self) -> Volumes {
-        let Ok((volumes, devices)) = volumes_and_devices(&self.connection).await else {
-            return Volumes::Unreadable;
-        };
-        let statuses = volumes.iter().map(|volume| VolumeStatus {
-            id: &volume.name,
-            phase: volume.phase,
-            failure: volume.failure,
-            disk: disk_of(volume),
-        });
-        Volumes::of(statuses, &devices)
+        declared_volumes(&self.connection).await
     }
+
+    /// Lets Talos try new TPM volumes, and waits until it has taken them back [test-tpm-volumes-by-boot]. The
+    /// error says why the machine must not boot with them.
+    pub(crate) async fn try_volumes(&self, trial: &VolumeTrial) -> Result<(), String> {
+        let running_hash = async || Some(self.current_configuration().await.ok()??.0);
+        let before = running_hash()
+            .await
+            .ok_or("its configuration cannot be read")?;
+        match self.try_out(&trial.configuration, VOLUME_TRY).await.answer {
+            Answer::NotCarriedOut { why, .. } => return Err(why),
+            Answer::Accepted | Answer::Unknown => {}
+        }
+        let mut verdict = None;
+        // The end of the try must be seen even after a verdict, because staging would cancel its rollback.
+        let watch = async {
+            tokio::time::sleep(VOLUME_TRY / 3).await;
+            loop {
+                tokio::time::sleep(VOLUME_POLL).await;
+                let volumes = self.declared_volumes().await;
+                match running_hash().await {
+                    Some(hash) if hash == before => return,
+                    Some(_) => verdict = tpm::verdict(&trial.volumes, &volumes).or(verdict.take()),
+                    None => {}
+                }
+            }
+        };
+        tokio::time::timeout(3 * VOLUME_TRY, Box::pin(watch))
+            .await
+            .map_err(|_| "Talos has not ended the try of its new TPM volumes")?;
+        verdict
+            .unwrap_or_else(|| Err("the try of its new TPM volumes has shown no result".to_owned()))
+    }
+}
+
+/// Does the same as [`Machine::declared_volumes`] on any connection.
+pub(super) async fn declared_volumes(connection: &Connection) -> Volumes {
+    let Ok((volumes, discovered)) =
+        tokio::try_join!(connection.volumes(), connection.discovered_volumes())
+    else {
+        return Volumes::Unreadable;
+    };
+    let is_blank = |location: &str| {
+        let device = location.strip_prefix("/dev/");
+        location.is_empty()
+            || discovered
+                .iter()
+                .any(|found| Some(&*found.device) == device && found.content.is_empty())
+    };
+    let statuses = volumes.iter().map(|volume| VolumeStatus {
+        id: &volume.name,
+        phase: volume.phase,
+        failure: volume.failure,
+        disk: disk_of(volume),
+        is_blank: is_blank(&volume.location),
+        has_tpm_key: volume.has_tpm_key,
+        awaits_tpm: volume.awaits_tpm,
+    });
+    let devices: Vec<String> = discovered
+        .iter()
+        .map(|found| found.device.clone())
+        .collect();
+    Volumes::of(statuses, &devices)
 }
 
 impl Machines {

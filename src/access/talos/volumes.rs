@@ -106,7 +106,9 @@ fn judge(volumes: &[Volume], disks: &[Disk]) -> Volumes {
 fn wiped(volumes: &[Volume]) -> Vec<(String, bool)> {
     let partitions = WIPED_PARTITIONS.into_iter().chain(separate(volumes));
     let partitions = partitions.map(|label| (label.to_owned(), true));
-    let rest = volumes.iter().filter(|volume| !is_wiped(volume));
+    let rest = volumes
+        .iter()
+        .filter(|volume| !is_wiped(volume) && !volume.is_in_memory);
     let others = rest.filter_map(|volume| {
         let why = match volume.phase {
             _ if is_lost(volume) => {

@@ -1,10 +1,14 @@
 //! Builds the Secret with the secrets bundle of a new cluster.
 
 use crate::actions::api::object::random_name;
+use crate::runtime::clock;
+use ichor_certs::bundle::{self, CaKeys};
+use ichor_core::common::version::Feature;
 use ichor_crds::BUNDLE_KEY;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use std::collections::BTreeMap;
+use zeroize::Zeroizing;
 
 /// What the Secret contains, for messages.
 pub const CONTENT: &str = "secrets bundle";
@@ -29,4 +33,14 @@ pub fn merge_string_data(secret: &mut Secret) {
             .get_or_insert_default()
             .insert(key, ByteString(text.into_bytes()));
     }
+}
+
+/// Creates the secrets of a new cluster with the keys that this version of talosctl would choose.
+pub fn new_bundle(talos_version: &str) -> anyhow::Result<Zeroizing<String>> {
+    let keys = if Feature::P384Keys.is_in(talos_version) {
+        CaKeys::P384
+    } else {
+        CaKeys::Ed25519AndP256
+    };
+    Ok(bundle::create(keys, clock::now())?)
 }

@@ -252,10 +252,10 @@ fn compare(
         before.render(None, &secrets)?,
         after.render(None, &secrets)?,
     );
-    let verdict = fleet.judge(&after.machine, &old, &new, Weight::Dependent);
+    let mut verdict = fleet.judge(&after.machine, &old, &new, Weight::Dependent);
     let stored = Fleet::new(&before.cluster, [], &before.patches, []);
-    let conflicts = fleet.added_merge_conflicts(&stored, [&before.machine, &after.machine]);
-    if let Some(refusal) = conflicts.first().or(verdict.refusals.first()) {
+    verdict.merge(fleet.added_merge_conflicts(&stored, [&before.machine, &after.machine]));
+    if let Some(refusal) = verdict.refusals.first() {
         return Err(ConfigurationError::Unusable(refusal.clone()));
     }
     let patches = before.patches.iter().chain(&after.patches);

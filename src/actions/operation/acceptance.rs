@@ -72,7 +72,9 @@ impl Pending {
             {
                 accept.extend(accepted.iter().cloned());
             }
-            for change in awaiting_acceptance {
+            let settings = machine.status.iter().flat_map(|status| &status.settings);
+            let kept = settings.flat_map(|settings| &settings.kept);
+            for change in awaiting_acceptance.into_iter().chain(kept) {
                 accept.insert(change.acceptance());
                 if !accepted.contains(&change.acceptance()) {
                     changes

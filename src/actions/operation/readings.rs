@@ -9,7 +9,6 @@ use crate::actions::machine::live::dialer;
 use futures::future::join_all;
 use ichor_core::MachineExt as _;
 use ichor_core::common::version::Minor;
-use ichor_core::config::breaking;
 use ichor_core::config::image::{Installer, Origin, factory_url};
 use ichor_core::machines::change::claims::{ClaimLimits, claims};
 use ichor_core::operations::preflight::{
@@ -289,11 +288,8 @@ async fn read_restore_snapshots(client: &Client, facts: &Facts<'_>) -> Vec<Snaps
 /// warning. Patches that are stored in Secrets are not checked.
 async fn breaking_changes(client: &Client, facts: &Facts<'_>) -> Reading<Vec<(String, String)>> {
     let mut found = Vec::new();
-    let upgraded = facts.new_releases();
-    let has_breaking_changes = upgraded
-        .iter()
-        .any(|(_, release)| breaking::has_known_breakage(*release));
-    if !facts.cluster.is_managed() || !has_breaking_changes {
+    let upgraded = facts.breaking_steps();
+    if !facts.cluster.is_managed() || upgraded.is_empty() {
         return Ok(found);
     }
     let mut objects = read_cluster(client, facts.cluster.clone())
@@ -302,7 +298,7 @@ async fn breaking_changes(client: &Client, facts: &Facts<'_>) -> Reading<Vec<(St
     objects
         .patches
         .retain(|patch| patch.spec.secret_ref.is_none());
-    for (machine, release) in upgraded {
+    for (machine, step) in upgraded {
         let config = render(&objects.objects(machine), None, None).map_err(|_| {
             format!(
                 "the configuration of {} cannot be rendered",
@@ -310,7 +306,7 @@ async fn breaking_changes(client: &Client, facts: &Facts<'_>) -> Reading<Vec<(St
             )
         })?;
         found.extend(
-            breaking::warnings(release, &config)
+            step.warnings(&config)
                 .into_iter()
                 .map(|text| (machine.label(), text)),
         );
@@ -365,7 +361,7 @@ async fn missing_extensions(facts: &Facts<'_>, allow_local_addresses: bool) -> V
             schematics.push(wanted);
         }
     }
-    let checks = schematics.into_iter().map(|(schematic, version)| {
+    let checks = schematics.iter().map(|(schematic, version)| {
         Factory::check_schematic_if_reachable(schematic, version, allow_local_addresses)
     });
     let errors = join_all(checks).await.into_iter().filter_map(Result::err);

@@ -5,6 +5,7 @@
 //! rotated CA, whose `pass` is the current pass, or `None` once the rotation is finished.
 
 use crate::access::keychain::{Keychain, PREVIOUS_KEY, part, wanted};
+use crate::actions::api::cluster::approved_machines;
 use crate::actions::api::error::bounded;
 use crate::actions::api::object;
 use crate::actions::config::read_keychain;
@@ -14,9 +15,11 @@ use crate::runtime::clock;
 use crate::runtime::git;
 use anyhow::{Context as _, Result, bail, ensure};
 use http::{Request, StatusCode};
-use ichor_certs::SecretsBundle;
 use ichor_certs::bundle::CaPair;
+use ichor_certs::{KeyKind, SecretsBundle};
+use ichor_core::MachineExt as _;
 use ichor_core::common::text::hash;
+use ichor_core::common::version::Feature;
 use ichor_core::config::rotation::in_use;
 use ichor_crds::{
     BUNDLE_KEY, CaRotation, ClusterCa, LocalReference, OperationKind, RotatedCa, RotationPass,
@@ -54,6 +57,8 @@ pub struct Rotation {
     /// A kubeconfig from the new Kubernetes CA, if that CA is rotated. It works from the second
     /// pass on.
     pub kubeconfig: Option<ClientConfig>,
+    /// For each CA, a sentence with the kinds of the old and the new key.
+    pub kinds: Vec<String>,
     /// The Secret with the new CAs, or `None` if they were all read from an existing Secret.
     to_store: Option<Secret>,
     /// The secrets bundle of the cluster after the rotation.
@@ -72,7 +77,7 @@ impl Rotation {
         let name = cluster.name_any();
         let namespace = cluster.namespace().unwrap_or_default();
         let keychain = read_keychain(client, cluster).await?;
-        let NewCas { pairs, stored_in } = new_cas(client, cluster, cas, origin).await?;
+        let NewCas { pairs, stored_in } = new_cas(client, cluster, &keychain, cas, origin).await?;
         let certificates: String = pairs.iter().map(|(_, pair)| pair.certificate()).collect();
         let digest = hash(&certificates);
         let secret = stored_in
@@ -83,6 +88,7 @@ impl Rotation {
         let mut new_cas_file = String::from("{}");
         let mut previous_cas_file = String::from("{}");
         let mut rotated_after = cluster.rotated_cas().clone();
+        let mut kinds = Vec::new();
         for (ca, pair) in &pairs {
             let in_bundle = keychain.in_bundle(*ca)?;
             let wanted = wanted(*ca, (pair, &secret), &in_bundle, cluster.rotated_cas());
@@ -96,6 +102,7 @@ impl Rotation {
             );
             let mut status_entry = wanted.trusting_both_cas();
             if let Some(previous) = keychain.find(*ca, &status_entry.previous) {
+                kinds.push(describe_kinds(*ca, previous.kind(), pair.kind()));
                 previous_cas_file = previous
                     .put_into(previous_cas_file.as_bytes(), None)?
                     .to_string();
@@ -131,6 +138,7 @@ impl Rotation {
             to_store: stored_in.is_none().then_some(to_store),
             secret,
             kubeconfig,
+            kinds,
         })
     }
 
@@ -193,6 +201,7 @@ struct NewCas {
 async fn new_cas(
     client: &Client,
     cluster: &TalosCluster,
+    keychain: &Keychain,
     cas: &[ClusterCa],
     origin: Origin,
 ) -> Result<NewCas> {
@@ -231,7 +240,7 @@ async fn new_cas(
         (Origin::New, None) => {
             let mut pairs = Vec::new();
             for &ca in cas {
-                pairs.push((ca, CaPair::create(part(ca), clock::now())?));
+                pairs.push((ca, create_ca(client, cluster, keychain, ca).await?));
             }
             return Ok(NewCas {
                 pairs,
@@ -248,13 +257,39 @@ async fn new_cas(
             pair
         } else {
             stored_in = None;
-            CaPair::create(part(ca), now)?
+            create_ca(client, cluster, keychain, ca).await?
         };
         pair.authority(now)
             .with_context(|| source.description.clone())?;
         pairs.push((ca, pair));
     }
     Ok(NewCas { pairs, stored_in })
+}
+
+/// Creates the successor of the CA that the cluster uses.
+async fn create_ca(
+    client: &Client,
+    cluster: &TalosCluster,
+    keychain: &Keychain,
+    ca: ClusterCa,
+) -> Result<CaPair> {
+    let current = CaPair::read(&keychain.bundle(cluster.rotated_cas())?, part(ca))?;
+    let machines = approved_machines(client, cluster).await?;
+    let prefers_p384 = machines.iter().all(|machine| {
+        let version = machine.talos_version();
+        version.is_some_and(|version| Feature::P384Keys.is_in(version))
+    });
+    let kind = current.kind().successor(prefers_p384);
+    Ok(CaPair::create(part(ca), kind, clock::now())?)
+}
+
+fn describe_kinds(ca: ClusterCa, old: KeyKind, new: KeyKind) -> String {
+    let remark = if new.is_weaker_than(old) {
+        ", which is WEAKER"
+    } else {
+        ""
+    };
+    format!("The {ca} has {old}, and the new one has {new}{remark}.")
 }
 
 /// A file or a Secret with new CAs.

@@ -6,7 +6,7 @@ use crate::actions::machine::live::Monitor;
 use crate::actions::text::rows::{paragraph, row};
 use crate::runtime::clock;
 use ichor_core::common::text::remote;
-use ichor_talos::{ApiServer, Connection};
+use ichor_talos::{ApiServer, Connection, MachineType};
 
 /// Reads the version, the readiness and the vitals from the machine, and builds its view.
 pub async fn direct_view(connection: Connection, namespace: &str) -> Result<View, ConfigError> {
@@ -26,14 +26,14 @@ pub async fn direct_view(connection: Connection, namespace: &str) -> Result<View
             .map(|(name, why)| remote(&format!("{name}: {why}")));
         rows.extend(unmet.map(|text| paragraph("unmet", &text)));
     }
-    // Talos shows the definition of the API server's Pod only to an administrator, so an error here
-    // only makes its state unknown.
+    // Talos may refuse a reader the definition of the API server's Pod, so an error here only makes
+    // its state unknown.
     let api_server = connection
         .api_server(node.as_deref().unwrap_or_default(), clock::now())
         .await;
+    let is_control_plane = connection.machine_type().await? == MachineType::ControlPlane;
     let vitals = Monitor::start(connection).await?.read().await?;
-    // Only a control plane runs etcd, and only a control plane has an API server.
-    if vitals.services.iter().any(|service| service.id == "etcd") {
+    if is_control_plane {
         let state = match api_server {
             Ok(ApiServer::Ready) => "its container runs",
             Ok(ApiServer::NotReady) => "not ready",

@@ -92,9 +92,9 @@ pub struct CreateArgs {
 /// The settings of a new cluster, which `ichor init` has as well.
 #[derive(Debug, clap::Args)]
 pub struct SettingsArgs {
-    /// Expected Talos version. Without an installer image, a machine installs the version it booted.
-    #[arg(long, value_name = "VERSION", default_value = "v1.14.0")]
-    talos_version: String,
+    /// Expected Talos version. Without an installer image, a machine installs the version it booted [default: v1.14.0; ichor init takes a later release that all machines have booted].
+    #[arg(long, value_name = "VERSION")]
+    talos_version: Option<String>,
     /// Kubernetes version of the cluster.
     #[arg(long, value_name = "VERSION", default_value = "v1.37.0")]
     kubernetes_version: String,
@@ -232,6 +232,16 @@ impl SettingsArgs {
         })
     }
 
+    /// Returns the version of Talos, with its `v`.
+    pub fn talos_version(&self) -> String {
+        version(self.talos_version.as_deref().unwrap_or("v1.14.0"))
+    }
+
+    /// Whether the user has named a version of Talos.
+    pub fn has_talos_version(&self) -> bool {
+        self.talos_version.is_some()
+    }
+
     /// Builds the spec of a new cluster whose bundle is in the named Secret.
     pub fn spec(&self, endpoint: String, secret: String) -> TalosClusterSpec {
         let network = Network {
@@ -241,7 +251,7 @@ impl SettingsArgs {
         };
         TalosClusterSpec {
             endpoint,
-            talos_version: version(&self.talos_version),
+            talos_version: self.talos_version(),
             version_contract: None,
             contract_patches: None,
             maintenance_windows: Vec::new(),

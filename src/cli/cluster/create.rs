@@ -1,7 +1,7 @@
 //! `ichor cluster create`: stores the secrets bundle, and creates the TalosCluster.
 
 use super::args::CreateArgs;
-use crate::actions::api::bundle::{CONTENT, bundle_secret};
+use crate::actions::api::bundle::{CONTENT, bundle_secret, new_bundle};
 use crate::actions::api::cluster::{create_cluster, refuse_existing};
 use crate::actions::api::object;
 use crate::actions::config::validate::check_object;
@@ -12,9 +12,9 @@ use crate::cli::interrupt::Interrupts;
 use crate::cli::outcome::Outcome;
 use crate::cli::output::{self, resource_name};
 use crate::cli::screen::{Label, Line, Screen};
-use crate::runtime::{clock, file};
+use crate::runtime::file;
 use anyhow::Context as _;
-use ichor_certs::{SecretsBundle, bundle};
+use ichor_certs::SecretsBundle;
 use ichor_crds::TalosCluster;
 use ichor_machineconfig::Secrets;
 use k8s_openapi::api::core::v1::Secret;
@@ -70,7 +70,7 @@ fn new_secret(args: &CreateArgs) -> anyhow::Result<Secret> {
     let Some(path) = &args.bundle else {
         let mut screen = Screen::on_stderr();
         screen.show_spinner("creating the keys of the cluster");
-        let created = bundle::create(clock::now());
+        let created = new_bundle(&args.settings.talos_version());
         screen.clear_spinner();
         return Ok(bundle_secret(name, namespace, &created?));
     };

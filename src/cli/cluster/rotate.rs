@@ -71,6 +71,7 @@ pub async fn rotate(args: &RotateArgs) -> anyhow::Result<Outcome> {
     .await?;
     let mut plan =
         Plan::of_cluster(rotation.operation.clone(), &cluster).without_questions_if(args.yes);
+    plan.texts.extend_from_slice(&rotation.kinds);
     let mut screen = Screen::on_stderr_if(watch.end.output.is_some());
     if let Some(outcome) = Box::pin(confirm(&client, &mut plan, &args.start, &mut screen)).await? {
         return Ok(outcome);

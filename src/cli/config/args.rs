@@ -7,8 +7,8 @@ use crate::cli::watch::WatchArgs;
 use crate::runtime::names;
 use clap::builder::{PathBufValueParser, TypedValueParser};
 use clap::{Args, Subcommand, ValueEnum};
-use ichor_core::common::version::{Minor, NEWEST_CONTRACT, OLDEST_TALOS};
-use ichor_core::migration::{CONTRACT, PARTS};
+use ichor_core::common::version::{Minor, NEWEST_TALOS, OLDEST_TALOS};
+use ichor_core::migration::{PARTS, TARGETS};
 use ichor_crds::MachineRole;
 use std::path::{Path, PathBuf};
 
@@ -87,18 +87,18 @@ Exit codes:
   1  there are errors, or with --strict warnings
   2  wrong usage, a path that cannot be read, or no object of Ichor")]
     Validate(ValidateArgs),
-    /// Move patches to the configuration format of Talos 1.14, and prove that no machine's settings change.
+    /// Move patches to the configuration format of a newer Talos, and prove that no machine's settings change.
     ///
     /// The files may have TalosConfigPatches, with their TalosCluster and TalosMachines, or plain Talos patches. No cluster and no secret is
     /// needed. The output is a diff that hides values that may be secret.
     ///
     /// The new format enables some features by default, so the command adds a patch that keeps them off. If any patch cannot be migrated, nothing is written.
     #[command(after_long_help = "Examples:
-  ichor config migrate --contract v1.14 clusters/prod
-  ichor config migrate --contract v1.14 clusters/prod --keep-old kubelet --write
+  ichor config migrate --contract v1.15 clusters/prod
+  ichor config migrate --contract v1.15 clusters/prod --keep-old kubelet --write
 
   # The stored patches and their cluster
-  ichor config migrate --contract v1.14 --cluster prod --write
+  ichor config migrate --contract v1.15 --cluster prod --write
 
 Exit codes:
   0  all patches can be moved, or were moved
@@ -133,7 +133,7 @@ pub struct MigrateArgs {
     /// Files, or folders with all their .yaml, .yml and .json files.
     #[arg(value_name = "PATH", required_unless_present = "cluster")]
     pub paths: Vec<PathBuf>,
-    /// Configuration format (contract) to move to: v1.14.
+    /// Configuration format (contract) to move to: v1.14 or v1.15.
     #[arg(long, value_name = "VERSION", value_parser = new_contract)]
     pub contract: String,
     /// Move the stored patches of this cluster instead of files.
@@ -145,8 +145,8 @@ pub struct MigrateArgs {
     /// Keep this component's settings in the old format, if you use a field that the new format lacks; may be given several times.
     #[arg(long, value_name = "PART", value_delimiter = ',', value_parser = PARTS.each_ref().map(|it| it.name))]
     pub keep_old: Vec<String>,
-    /// Configuration format in which the patches are written, if the files have no TalosCluster that specifies it [default for plain files: v1.13].
-    #[arg(long, value_name = "VERSION", value_parser = old_contract)]
+    /// Configuration format in which the patches are written, if the files have no TalosCluster that specifies it [default for plain files: v1.13, or v1.14 if they have its documents].
+    #[arg(long, value_name = "VERSION", value_parser = contract)]
     pub from: Option<String>,
     /// Role of the machines that get the plain patches [default: both].
     #[arg(long, value_name = "controlplane|worker", value_parser = role)]
@@ -336,20 +336,17 @@ fn contract(text: &str) -> Result<String, String> {
         .split('.')
         .take(2)
         .collect();
-    let minor = Minor::of(&format!("v{}.0", numbers.join("."))).filter(|it| it.is_contract());
-    minor.map(|it| it.to_string()).ok_or_else(|| {
-        format!("must be a release of Talos from {OLDEST_TALOS} to {NEWEST_CONTRACT}")
-    })
+    let minor = Minor::of(&format!("v{}.0", numbers.join("."))).filter(|it| it.is_known_talos());
+    minor
+        .map(|it| it.to_string())
+        .ok_or_else(|| format!("must be a release of Talos from {OLDEST_TALOS} to {NEWEST_TALOS}"))
 }
 
 fn new_contract(text: &str) -> Result<String, String> {
-    let known = contract(text).ok().filter(|it| it == CONTRACT);
-    known.ok_or_else(|| format!("patches can be moved only to {CONTRACT}"))
-}
-
-fn old_contract(text: &str) -> Result<String, String> {
-    let older = Some(contract(text)?).filter(|it| it != CONTRACT);
-    older.ok_or_else(|| format!("must be older than {CONTRACT}"))
+    let known = contract(text)
+        .ok()
+        .filter(|it| TARGETS.contains(&it.as_str()));
+    known.ok_or_else(|| format!("patches can be moved only to {}", TARGETS.join(" or ")))
 }
 
 fn kubernetes_version(text: &str) -> Result<String, &'static str> {

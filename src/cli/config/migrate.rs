@@ -1,18 +1,25 @@
-//! `ichor config migrate`: converts patches, in files or in a cluster, to the configuration format
-//! of Talos v1.14.
+//! `ichor config migrate`: converts patches, in files or in a cluster, to a newer contract.
 
 use super::args::MigrateArgs;
 use super::{counted, print};
 use crate::actions::config::migrate;
 use crate::cli::connect::dialer;
+use ichor_core::common::version::Minor;
 use ichor_core::migration::{Options, PARTS, Report};
 use ichor_crds::text::escape_lines;
 use std::process::ExitCode;
 
 /// Prints the changes. With `--write`, it also writes them, unless something is refused.
 pub(super) async fn migrate(args: &MigrateArgs) -> anyhow::Result<ExitCode> {
+    let from = args.from.as_deref().and_then(Minor::of_release);
+    anyhow::ensure!(
+        from < Minor::of_release(&args.contract),
+        "--from must be older than {}",
+        args.contract
+    );
     let is_kept = |name: &str| args.keep_old.iter().any(|kept| kept == name);
     let options = Options {
+        contract: args.contract.clone(),
         from: args.from.clone(),
         keep_old: PARTS.iter().filter(|part| is_kept(part.name)).collect(),
         role: args.role,

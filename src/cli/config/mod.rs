@@ -23,7 +23,7 @@ use crate::runtime::{clock, file};
 use anyhow::Context as _;
 use args::{CommonArgs, DiffArgs};
 use ichor_core::config::configuration::Objects;
-use ichor_core::migration::CONTRACT;
+use ichor_core::migration::TARGETS;
 use ichor_crds::TalosConfigPatch;
 use ichor_crds::text::escape_lines;
 use ichor_machineconfig::{Config, DIFFERENCES_MAX};
@@ -71,7 +71,7 @@ async fn diff(args: &DiffArgs) -> anyhow::Result<ExitCode> {
         let connect = &args.common.connect;
         let client = connect.client(args.common.kube_context.as_deref()).await?;
         let objects = read_cluster(&client, &connect.namespace, args.cluster.as_deref()).await?;
-        if contract == CONTRACT {
+        if TARGETS.contains(&contract.as_str()) {
             remark(
                 "note: this is the contract alone. ichor config migrate also converts the patches, and keeps the defaults that would need a reboot",
             );

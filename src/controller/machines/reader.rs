@@ -8,6 +8,7 @@ use crate::access::{Factory, Machine, Maintenance, Managed};
 use crate::kit::live;
 use async_trait::async_trait;
 use ichor_core::Parsed;
+use ichor_core::cluster::etcd::Etcd;
 use ichor_core::config::configuration::Rendered;
 use ichor_core::config::links::{Links, Network};
 use ichor_core::last_change::Content;
@@ -105,6 +106,18 @@ impl Reader for Context {
 
     async fn volumes(&self, connection: &Machine) -> Volumes {
         connection.declared_volumes().await
+    }
+
+    async fn etcd_members(
+        &self,
+        cluster: &Self::Cluster,
+        connection: &Machine,
+    ) -> Result<Etcd, Unread> {
+        let read = self
+            .services
+            .machines
+            .etcd(connection, Some(cluster), None, false);
+        Ok(Box::pin(read).await?)
     }
 
     async fn kubelet_exits(&self, connection: &Machine) -> Result<Vec<Timestamp>, Unread> {

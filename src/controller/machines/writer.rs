@@ -13,7 +13,7 @@ use ichor_core::machines::FirstRender;
 use ichor_core::machines::{
     ApplyPlan, BootstrapPlan, ConfigurationPlan, Facts, Report, bootstrapped, configured,
 };
-use ichor_core::talos::calls::Answer;
+use ichor_core::talos::calls::{Answer, NotCarriedOut};
 use ichor_core::{Notice, Parsed};
 use ichor_crds::conditions::machine::TALOS_WARNING;
 use ichor_crds::{TalosCluster, TalosMachine, TalosMachineStatus};
@@ -62,6 +62,18 @@ impl Writer for Context {
     }
 
     async fn send(&self, plan: &ApplyPlan<Machine>) -> Response {
+        if let Some(trial) = &plan.volume_trial
+            && let Err(why) = Box::pin(plan.connection.try_volumes(trial)).await
+        {
+            let answer = Answer::NotCarriedOut {
+                cause: NotCarriedOut::Refused,
+                why,
+            };
+            return Response {
+                answer,
+                warnings: Vec::new(),
+            };
+        }
         let Applied { answer, warnings } = match plan.timeout {
             Some(timeout) => plan.connection.try_out(&plan.configuration, timeout).await,
             None => {

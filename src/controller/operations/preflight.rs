@@ -12,7 +12,7 @@ use ichor_core::operations::preflight::{self, Facts, Reading, Readings, RunningE
 use ichor_core::operations::steps::{StepError, Task};
 use ichor_core::operations::{Halt, Kind, OperationFacts, Procedure, Report, halted};
 use ichor_core::talos::controllers::NextBoot;
-use ichor_crds::TalosMachine;
+use ichor_crds::{MachineOperationPhase, TalosMachine};
 use ichor_machineconfig::Config;
 use kube::ResourceExt as _;
 use std::borrow::Cow;
@@ -105,11 +105,62 @@ pub async fn check(
         return Some(halted(operation_facts, Halt::Wait(wait), &context.settings));
     }
     readings.next_boots = Box::pin(read_next_boots(context, operation_facts, &facts)).await;
+    if !facts.plan.upgrades.is_empty() {
+        Box::pin(add_for_upgrade(context, &facts, tasks, &mut readings)).await;
+    }
     if wipes_control_plane {
         readings.endpoints = Ok(Box::pin(read_endpoints(context, &facts)).await);
     }
     let findings = preflight::findings(&facts, &readings);
     preflight::hold(operation_facts, &findings, &context.settings)
+}
+
+/// Adds the machines that are about to get settings, and the floating addresses of the control planes whose
+/// next boot was not read.
+async fn add_for_upgrade(
+    context: &Context,
+    facts: &Facts<'_>,
+    tasks: &[Task],
+    readings: &mut Readings,
+) {
+    let machines = &context.services.machines;
+    let Ok(cluster) = &machines.visited(&facts.cluster.name_any()).await else {
+        return;
+    };
+    // A machine in progress gets no settings before its reboot [one-actor-per-machine].
+    for task in tasks {
+        if facts.cluster.is_managed()
+            && task.entry.phase == MachineOperationPhase::Pending
+            && let Some(running) = machines.running_config(cluster, &task.machine).await
+            && let Ok(sources) = context.sources.read_cached(cluster).await
+            && let Ok((update, _)) = sources.render_update(&task.machine, &running).await
+            && preflight::is_about_to_arrive(&task.machine, &update, facts.now)
+        {
+            readings.awaiting_settings.push(task.machine.name_any());
+        }
+    }
+    let has_subnets = |boot: &NextBoot| !boot.etcd_subnets.is_empty();
+    let Ok(boots) = &mut readings.next_boots else {
+        return;
+    };
+    if !boots.values().flatten().any(has_subnets) {
+        return;
+    }
+    for other in context
+        .machines
+        .find(&Key::ControlPlane(cluster.name.clone()))
+    {
+        let boot = boots.get(&other.name_any());
+        let is_read = boot.into_iter().flatten().any(has_subnets);
+        // A machine without a Node runs no Pod that could hold an address.
+        if is_read || other.node_name().is_none() {
+            continue;
+        }
+        let floating = machines.floating_addresses(cluster, &other).await;
+        for boot in boots.values_mut().flatten() {
+            boot.floating.add(floating.as_deref());
+        }
+    }
 }
 
 /// Returns the machines in `own`, followed by the other cached machines that match `key`.

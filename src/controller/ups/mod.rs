@@ -13,13 +13,13 @@ use crate::access::ups;
 use crate::controller::services::Services;
 use crate::kit::events::Events;
 use crate::kit::memory::Memory;
-use crate::kit::{Manager, Next, Reconciler, Store, status};
+use crate::kit::{Key, Manager, Next, Reconciler, Store, status};
 use crate::runtime::{clock, duration};
 use ichor_core::cluster::mains_power;
 use ichor_core::common::requester::CONTROLLER_MANAGER;
 use ichor_core::common::text::remote;
 use ichor_core::operations::power_policy::{self, Facts, Policy, Watch};
-use ichor_crds::{TalosCluster, TalosClusterStatus, TalosOperation, UpsAddress};
+use ichor_crds::{TalosCluster, TalosClusterStatus, TalosMachine, TalosOperation, UpsAddress};
 use kube::api::PostParams;
 use kube::{Api, ResourceExt as _};
 use std::sync::Arc;
@@ -57,6 +57,7 @@ pub fn add(args: &Args, metrics: &Metrics, manager: &mut Manager, services: &Arc
     let reconciler = UpsReconciler {
         args: args.clone(),
         clusters: manager.api(),
+        machines: manager.store(),
         operations: manager.store(),
         new_operations: manager.api(),
         events: manager.events.clone(),
@@ -69,6 +70,7 @@ pub fn add(args: &Args, metrics: &Metrics, manager: &mut Manager, services: &Arc
 struct UpsReconciler {
     args: Args,
     clusters: Api<TalosCluster>,
+    machines: Store<TalosMachine>,
     operations: Store<TalosOperation>,
     new_operations: Api<TalosOperation>,
     events: Events,
@@ -89,7 +91,11 @@ impl Reconciler for UpsReconciler {
         // `Ok(None)` means that the cluster has no `spec.powerCut`, and `Err` that the field is
         // invalid.
         let status = match cluster.spec.power_cut.as_ref().map(Policy::of).transpose() {
-            Ok(Some(policy)) => self.poll_and_decide(&cluster, &policy).await,
+            Ok(Some(policy)) => {
+                let machines = self.machines.find(&Key::Cluster(name.to_owned()));
+                let policy = policy.for_machines(machines.iter().map(|machine| machine.object()));
+                self.poll_and_decide(&cluster, &policy).await
+            }
             Ok(None) if cluster.status.as_ref().and_then(mains_power).is_none() => {
                 self.forget(name);
                 return Ok(Next::OnEvent);

@@ -23,6 +23,8 @@ pub struct ControllerEvent<'a> {
     pub at: Timestamp,
     /// True for a failure, and false for a start. Talos does not log a controller's success.
     pub is_failure: bool,
+    /// Whether the controller keeps running after this failure, and logs it again at each attempt.
+    pub is_repeated: bool,
 }
 
 impl Connection {
@@ -90,9 +92,11 @@ fn parse_event<'a>(line: &str, names: &[&'a str]) -> Option<ControllerEvent<'a>>
     let (time, rest) = line.split_once(' ')?;
     let (_level, rest) = rest.split_once(' ')?;
     let (message, fields) = rest.split_once(" {")?;
-    let is_failure = match message {
-        "controller failed" => true,
-        "controller starting" => false,
+    let (is_failure, is_repeated) = match message {
+        "controller failed" => (true, false),
+        "controller starting" => (false, false),
+        // `controllers/network/route_spec.go`, since Talos 1.15.
+        "error syncing routes" => (true, true),
         _ => return None,
     };
     let (_, rest) = fields.split_once(r#""controller": ""#)?;
@@ -101,6 +105,7 @@ fn parse_event<'a>(line: &str, names: &[&'a str]) -> Option<ControllerEvent<'a>>
         controller: names.iter().find(|wanted| **wanted == name)?,
         at: time.parse().ok()?,
         is_failure,
+        is_repeated,
     })
 }
 

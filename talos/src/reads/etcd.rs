@@ -14,6 +14,45 @@ const LOCAL_MEMBER: Type = Type {
     namespace: "etcd",
     name: "EtcdMembers.etcd.talos.dev",
 };
+const MEMBERSHIP: Type = Type {
+    namespace: "etcd",
+    name: "EtcdMembershipStatuses.etcd.talos.dev",
+};
+const SETTINGS: Type = Type {
+    namespace: "etcd",
+    name: "EtcdSpecs.etcd.talos.dev",
+};
+const RUNNING_SETTINGS: Type = Type {
+    namespace: "etcd",
+    name: "EtcdServiceSpecs.etcd.talos.dev",
+};
+
+/// What a control plane with Talos 1.15 or later says about its place in etcd.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Membership {
+    /// How far it has got.
+    pub phase: MembershipPhase,
+    /// The ID of its member. One that has data learns it only from a healthy etcd on the same boot.
+    pub member_id: Option<u64>,
+    /// Why the last recovery from a snapshot has failed, as the node wrote it.
+    pub recovery_error: Option<String>,
+}
+
+/// The phases of `controllers/etcd/membership.go`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MembershipPhase {
+    /// The volume or the certificates are not ready, or an interrupted learner is being removed.
+    Preparing,
+    /// It has no data, and tries to join until it gets a Bootstrap.
+    Joining,
+    /// It is a learner, and joins again if another member removes it.
+    Learner,
+    /// It has the data of a member, whether its etcd runs or not.
+    Member,
+    /// It leaves, or has left, and stays out until it reboots.
+    Leaving,
+}
+
 /// The data directory of etcd. Talos refuses a Bootstrap if it has any entry.
 const DATA: &str = "/var/lib/etcd";
 
@@ -85,11 +124,56 @@ impl Connection {
         .await
     }
 
+    /// The node's place in etcd; `None` before Talos 1.15, and until etcd is configured.
+    pub async fn etcd_membership(&self) -> Result<Option<Membership>, TalosError> {
+        let status: Option<specs::EtcdMembershipStatus> = self.get(MEMBERSHIP, "etcd").await?;
+        let Some(status) = status else {
+            return Ok(None);
+        };
+        let member_id = u64::from_str_radix(&status.member_id, 16).ok();
+        let phase = match (status.phase, member_id) {
+            (0, _) | (1, Some(_)) => MembershipPhase::Preparing,
+            (1, None) => MembershipPhase::Joining,
+            (2, _) => MembershipPhase::Learner,
+            (3, _) => MembershipPhase::Member,
+            (4 | 5, _) => MembershipPhase::Leaving,
+            _ => return Err(self.invalid_answer(MEMBERSHIP.name)),
+        };
+        let is_of_recovery = status.error.starts_with("failed to recover etcd");
+        Ok(Some(Membership {
+            phase,
+            member_id,
+            recovery_error: is_of_recovery.then_some(status.error),
+        }))
+    }
+
+    /// Whether etcd runs without the image, the name or an argument of the configuration. It is false
+    /// before Talos 1.15, which does not say.
+    pub async fn has_outdated_etcd(&self) -> Result<bool, TalosError> {
+        let running: Option<specs::EtcdServiceSpec> = self.get(RUNNING_SETTINGS, "etcd").await?;
+        let Some(running) = running else {
+            return Ok(false);
+        };
+        let wanted: Option<specs::EtcdSpec> = self.get(SETTINGS, "etcd").await?;
+        Ok(wanted.is_none_or(|wanted| !has_settings(&running, &wanted)))
+    }
+
     /// The ID of the node's own member; `None` if it has none.
     pub async fn etcd_local_member_id(&self) -> Result<Option<u64>, TalosError> {
         let spec: Option<specs::EtcdMember> = self.get(LOCAL_MEMBER, "local").await?;
         Ok(spec.and_then(|spec| u64::from_str_radix(spec.member_id.trim(), 16).ok()))
     }
+}
+
+/// Whether the command line of etcd has all that the configuration asks for (`BuildArgs` in Talos).
+fn has_settings(running: &specs::EtcdServiceSpec, wanted: &specs::EtcdSpec) -> bool {
+    let has = |name: &str, value: &str| running.args.contains(&format!("--{name}={value}"));
+    running.image == wanted.image
+        && has("name", &wanted.name)
+        && wanted
+            .extra_args
+            .iter()
+            .all(|(name, all)| all.values.iter().all(|value| has(name, value)))
 }
 
 /// Recognises an alarm among the errors of a member: `memberID:123 alarm:NOSPACE`. The spaces differ between versions of etcd.

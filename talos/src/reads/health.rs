@@ -4,7 +4,6 @@
 use super::MACHINE_STATUS;
 use crate::connection::Connection;
 use crate::error::TalosError;
-use crate::meter::MESSAGE_LIMIT;
 use crate::model::Stage;
 use crate::proto::cosi::Metadata;
 use crate::proto::specs;
@@ -114,10 +113,10 @@ impl Connection {
     pub async fn api_server(&self, node: &str, now: Timestamp) -> Result<ApiServer, TalosError> {
         let id = format!("kube-system/kube-apiserver-{node}");
         let (definition, reported) = tokio::try_join!(
-            self.resource(STATIC_PODS, "kube-apiserver", MESSAGE_LIMIT),
+            self.metadata(STATIC_PODS, "kube-apiserver"),
             self.resource(STATIC_POD_STATUSES, &id, POD_STATUS_LIMIT),
         )?;
-        let Some(definition) = definition.and_then(|resource| resource.metadata) else {
+        let Some(definition) = definition else {
             return Ok(ApiServer::NotReady);
         };
         let status = reported

@@ -44,6 +44,14 @@ impl Connection {
         }))
     }
 
+    /// The state of Secure Boot, the TPM and `SELinux`. All is off if Talos does not report it.
+    pub(crate) async fn security_state(&self) -> Result<specs::SecurityState, TalosError> {
+        Ok(self
+            .get(SECURITY, "securitystate")
+            .await?
+            .unwrap_or_default())
+    }
+
     /// The image that the machine has booted.
     pub async fn boot_image(&self) -> Result<BootImage, TalosError> {
         let metadata = |_, status: specs::ExtensionStatus| status.metadata.unwrap_or_default();

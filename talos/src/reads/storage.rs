@@ -46,6 +46,10 @@ const PHASES: [&str; 8] = [
 
 /// The value of `EncryptionKeyType` for a passphrase.
 const STATIC_KEY: i32 = 0;
+/// The same for a key in the TPM.
+const TPM_KEY: i32 = 3;
+/// The value of `VolumeType` for a tmpfs.
+const TMPFS: i32 = 2;
 
 impl Connection {
     /// The volumes managed by Talos: system volumes and user volumes.
@@ -57,7 +61,12 @@ impl Connection {
         Ok(volumes
             .into_iter()
             .map(|(name, spec)| Volume {
-                encryption: encryption(&spec, configs.get(&name).copied().unwrap_or_default()),
+                encryption: encryption(&spec, configs.get(&name).map_or_default(configured)),
+                has_tpm_key: configs
+                    .get(&name)
+                    .is_some_and(|config| config.keys.iter().any(|key| key.r#type == TPM_KEY)),
+                awaits_tpm: spec.error_message.contains("failed to lock PCR"),
+                is_in_memory: spec.r#type == TMPFS,
                 name,
                 phase: usize::try_from(spec.phase)
                     .ok()
@@ -73,6 +82,12 @@ impl Connection {
             .collect())
     }
 
+    /// Whether the machine has booted an image that can unseal keys from the TPM.
+    pub async fn can_use_tpm(&self) -> Result<bool, TalosError> {
+        let security = self.security_state().await?;
+        Ok(!security.pcr_signing_key_fingerprint.is_empty())
+    }
+
     /// The error of each volume that has one, by its name. The texts are unchanged, like
     /// [`TalosError::verified_text`].
     pub async fn volume_errors(&self) -> Result<HashMap<String, String>, TalosError> {
@@ -82,9 +97,9 @@ impl Connection {
     }
 
     /// The configured encryption of each volume; empty if the role may not read it.
-    async fn encryptions(&self) -> Result<HashMap<String, Encryption>, TalosError> {
+    async fn encryptions(&self) -> Result<HashMap<String, specs::EncryptionSpec>, TalosError> {
         let configs = self.list(VOLUME_CONFIGS, |name, config: specs::VolumeConfig| {
-            (name, configured(&config.encryption.unwrap_or_default()))
+            (name, config.encryption.unwrap_or_default())
         });
         match configs.await {
             Ok(configs) => Ok(configs.into_iter().collect()),
@@ -168,10 +183,13 @@ fn lasting(links: Vec<String>, serial: &str) -> Vec<String> {
     names
 }
 
-/// Translates Talos's error for a volume without a disk; `None` for other errors. The text of the node is not repeated
+/// Translates Talos's error for a volume without a disk or without the TPM; `None` for other errors. The text of the node is not repeated
 /// [never-show-secrets].
 fn failure(error: &str) -> Option<&'static str> {
     const NO_SPACE: &str = "no disk matches the diskSelector and has enough free space";
+    if error.contains("failed to lock PCR") {
+        return Some("its TPM key needs a reboot");
+    }
     match error.strip_prefix("no disks matched ")? {
         "selector for volume" => Some("no disk matches the diskSelector"),
         // Older Talos versions do not count the disks.

@@ -18,6 +18,7 @@ mod diff;
 mod discovery;
 mod figures;
 mod fleet;
+mod generate;
 mod history;
 mod hold;
 mod idle;
@@ -62,6 +63,8 @@ enum Part {
     Commands(commands::Args),
     /// Preview a commit for clusters of several sizes beside `config validate`, and print the times.
     Diff(diff::Args),
+    /// Render one machine beside `talosctl gen config`, and print the times.
+    Generate(generate::Args),
     /// Reboot clusters of several sizes, and print the time, the memory and the writes.
     Rollout(rollout::Args),
     /// Reboot five machines into a patch beside an earlier release, and print the times.
@@ -99,6 +102,7 @@ fn main() -> anyhow::Result<()> {
         Part::Mint => mint::mint(),
         Part::Render(args) => configurations::render(&args),
         Part::Diff(args) => diff::run(&args),
+        Part::Generate(args) => generate::run(&args),
         Part::Compare => configurations::compare(),
         Part::Rollout(args) => tokio::runtime::Runtime::new()?.block_on(rollout::run(args)),
         Part::Reboots(args) => tokio::runtime::Runtime::new()?.block_on(reboots::run(args)),

@@ -35,7 +35,7 @@ pub async fn measure(world: &World) -> Result<Operations> {
     let setup = ClusterSetup {
         workers: WORKERS,
         orphans: 0,
-        ..ClusterSetup::new(CLUSTER)
+        ..ClusterSetup::with_talos_1_14(CLUSTER)
     };
     let cluster = world.cluster(&setup).await?;
     cluster.settled().await?;

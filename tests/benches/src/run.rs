@@ -216,7 +216,9 @@ async fn admission(ground: &Ground, report: &mut Report) -> Result<()> {
 }
 
 async fn live_admission(ground: &Ground, world: &World, report: &mut Report) -> Result<()> {
-    let _cluster = world.cluster(&ClusterSetup::new(CLUSTER)).await?;
+    let _cluster = world
+        .cluster(&ClusterSetup::with_talos_1_14(CLUSTER))
+        .await?;
     let (measured, kinds) = live::measure(ground, world).await?;
     let title = format!("`{VALIDATE_MACHINERECLAIMS}`, with an API server");
     report.admission(&title, &measured);
@@ -228,7 +230,7 @@ async fn live_admission(ground: &Ground, world: &World, report: &mut Report) -> 
 async fn controller(world: &mut World, size: scale::Size, report: &mut Report) -> Result<()> {
     let setup = ClusterSetup {
         orphans: confirm::ORPHANS,
-        ..ClusterSetup::new(CLUSTER)
+        ..ClusterSetup::with_talos_1_14(CLUSTER)
     };
     let cluster = world.cluster(&setup).await?;
     report.confirmed(&confirm::measure(world, &cluster).await?);

@@ -237,7 +237,8 @@ func TestMismatchedCertificatesAreRejected(t *testing.T) {
 
 // Tests the command line of the check with certificates from Talos's own code.
 func TestCheckClientCertWithATalosconfig(t *testing.T) {
-	bundle := produce(t, "gen-secrets")
+	// Talos backdates a client certificate by a minute, and the check refuses one that is older than its CA.
+	bundle := produce(t, "gen-secrets", "--at", time.Now().Add(-time.Hour).Format(time.RFC3339))
 
 	for roles, want := range map[string]int{"os:admin": 0, "os:reader": 1} {
 		config := readYAML(t, produce(t, "gen-talosconfig", "--secrets", bundle, "--cluster", "demo", "--roles", roles))

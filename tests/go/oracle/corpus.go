@@ -32,22 +32,12 @@ func corpus(_ context.Context, args []string) (any, error) {
 		return nil, err
 	}
 
-	var newer jsonSchema
-
-	if err := json.Unmarshal(newerSchema, &newer); err != nil {
-		return nil, err
-	}
-
-	known, err := published(newer)
-	if err != nil {
-		return nil, err
-	}
-
-	g := generator{table: known.table, Rand: rand.New(rand.NewPCG(*seed, 0))}
+	g := generator{table: types(), Rand: rand.New(rand.NewPCG(*seed, 0))}
 
 	for range *rounds {
 		g.fields()
 		g.mixtures()
+		g.examplePairs()
 		g.operations()
 	}
 
@@ -215,7 +205,7 @@ func (g *generator) walk(name string, above []string, visit func([]string, strin
 
 	for _, key := range slices.Sorted(maps.Keys(fields)) {
 		path := append(slices.Clone(above), key)
-		notation := strings.TrimSuffix(fields[key], " replace")
+		notation := withoutTags(fields[key])
 
 		visit(path, notation)
 

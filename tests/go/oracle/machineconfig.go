@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -11,7 +12,7 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/config/generate"
 	"github.com/siderolabs/talos/pkg/machinery/config/generate/secrets"
 	"github.com/siderolabs/talos/pkg/machinery/config/machine"
-	"github.com/siderolabs/talos/pkg/machinery/config/types/v1alpha1"
+	talosvalidation "github.com/siderolabs/talos/pkg/machinery/config/validation"
 	"github.com/siderolabs/talos/pkg/machinery/constants"
 )
 
@@ -122,10 +123,6 @@ func generateConfig(bundle *secrets.Bundle, o configOptions) ([]byte, error) {
 		options = append(options, generate.WithDNSDomain(o.DNSDomain))
 	}
 
-	if o.CNI != "" {
-		options = append(options, generate.WithClusterCNIConfig(&v1alpha1.CNIConfig{CNIName: o.CNI}))
-	}
-
 	input, err := generate.NewInput(o.Cluster, o.Endpoint, strings.TrimPrefix(o.Kubernetes, "v"), options...)
 	if err != nil {
 		return nil, err
@@ -145,7 +142,23 @@ func generateConfig(bundle *secrets.Bundle, o configOptions) ([]byte, error) {
 		return nil, err
 	}
 
-	return generated.EncodeBytes(encoder.WithComments(encoder.CommentsDisabled))
+	text, err := generated.EncodeBytes(encoder.WithComments(encoder.CommentsDisabled))
+	if err != nil || o.CNI == "" {
+		return text, err
+	}
+
+	// The generator has no option for a cluster without its pod network, so this follows Talos's documentation.
+	patch := "cluster: {network: {cni: {name: " + o.CNI + "}}}"
+	if version.MultidocKubernetesConfigSupported() {
+		patch = "{apiVersion: v1alpha1, kind: KubeFlannelCNIConfig, $patch: delete}"
+	}
+
+	patched := applyPatch(string(text), patch)
+	if patched.Error != "" {
+		return nil, errors.New(patched.Error)
+	}
+
+	return []byte(patched.Result), nil
 }
 
 func genConfigs(_ context.Context, args []string) (any, error) {
@@ -223,7 +236,8 @@ func validate(text []byte) validation {
 		return validation{Error: "no v1alpha1 document: the machine would stay in maintenance mode"}
 	}
 
-	warnings, err := provider.Validate(metal{})
+	// Like talosctl, this does not require the Kubernetes version to fit the library's own release of Talos.
+	warnings, err := provider.Validate(metal{}, talosvalidation.WithLocal())
 	if err != nil {
 		return validation{Warnings: warnings, Error: err.Error()}
 	}

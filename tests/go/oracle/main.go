@@ -35,6 +35,8 @@ var commands = map[string]command{
 	"dial":              dial,
 	"schema":            schema,
 	"kubelet-schema":    kubeletSchema,
+	"write-facts":       writeFacts,
+	"examples":          examples,
 	"corpus":            corpus,
 	"normalise":         normalise,
 	"redact":            redact,
@@ -53,6 +55,8 @@ const usage = `usage: oracle COMMAND [flags]; "oracle COMMAND -h" lists the flag
   dial               one call to a node through Talos's own client
   schema             the fields of all documents and how they merge, as data for Ichor's own patcher
   kubelet-schema     the fields of the kubelet's configuration, from the type of Kubernetes
+  write-facts        writes both of these, the samples and the releases of settings into a folder
+  examples           the examples in Talos's documentation as patches, each with Talos's verdict
   corpus             patches made up by a seed, each with its base and what Talos's own patcher makes of it
   check-selectors    validates disk selectors of volumes (a JSON list) like a Talos node
   normalise          configurations (a JSON list on stdin), each as Talos's own types write it

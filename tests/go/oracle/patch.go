@@ -87,7 +87,7 @@ func redact(_ context.Context, args []string) (any, error) {
 				return nil, err
 			}
 
-			return provider.RedactSecrets("******"), nil
+			return provider.RedactSecrets(replacement), nil
 		}), nil
 	})
 }

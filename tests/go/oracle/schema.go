@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	_ "embed"
 	"encoding"
 	"fmt"
 	"maps"
@@ -10,27 +9,40 @@ import (
 	"slices"
 	"strings"
 	"time"
+	_ "unsafe" // for go:linkname
 
 	"github.com/siderolabs/talos/pkg/machinery/config/config"
-	"github.com/siderolabs/talos/pkg/machinery/config/configloader"
+	"github.com/siderolabs/talos/pkg/machinery/config/container"
 	"github.com/siderolabs/talos/pkg/machinery/config/types/v1alpha1"
+	"github.com/siderolabs/talos/pkg/machinery/gendata"
 )
 
-// table describes Talos's documents for Ichor's own patcher: the fields of a struct, their types, and how two values are merged. The crate
+// table has the facts about Talos's documents: the fields of a struct, their types, and how two values are merged. The crate
 // ichor-machineconfig contains it as data.
 type table struct {
-	Source  string                       `json:"source"`
-	Kinds   map[string]kindEntry         `json:"kinds"`
+	Library string               `json:"library"`
+	Kinds   map[string]kindEntry `json:"kinds"`
+	// Structs has the type of each field, followed by the values of its tags merge and talos.
 	Structs map[string]map[string]string `json:"structs"`
 	Lists   map[string]listEntry         `json:"lists"`
 	Enums   map[string][]string          `json:"enums"`
+	// Shorthands are structs that may be written as the value of this field.
+	Shorthands map[string]string `json:"shorthands"`
+	// Switches are the methods of a contract, each with the contracts that change its result.
+	Switches map[string][]string `json:"switches"`
+	// Unknown are types that merge or read YAML in a way for which the table has no word.
+	Unknown []string `json:"unknown"`
 }
 
 // kindEntry is one kind of document. The main document has the kind v1alpha1.
 type kindEntry struct {
-	Type      string   `json:"type"`
-	Named     bool     `json:"named,omitempty"`
-	Conflicts []string `json:"conflicts,omitempty"`
+	Type             string   `json:"type"`
+	Named            bool     `json:"named,omitempty"`
+	Conflicts        []string `json:"conflicts,omitempty"`
+	ControlPlaneOnly bool     `json:"controlPlaneOnly,omitempty"`
+	// ReplacesFields says that Talos rejects some fields of the main document beside the kind.
+	ReplacesFields bool            `json:"replacesFields,omitempty"`
+	Redacted       []redactedField `json:"redacted,omitempty"`
 }
 
 // listEntry is a list whose items are merged by the first of these fields that the item of the patch has.
@@ -38,14 +50,17 @@ type listEntry struct {
 	Of      string   `json:"of"`
 	By      []string `json:"by"`
 	Replace bool     `json:"replace,omitempty"`
+	// Unnamed says that items without these fields are appended, instead of matching each other.
+	Unnamed bool `json:"unnamed,omitempty"`
 }
 
 // keyed are the lists with their own merge function. Reflection finds the function, but not the fields that it compares.
 var keyed = map[string]listEntry{
-	"v1alpha1.NetworkDeviceList":         {By: []string{"interface", "deviceSelector"}},
+	"v1alpha1.NetworkDeviceList":         {By: []string{"interface", "deviceSelector"}, Unnamed: true},
 	"v1alpha1.VlanList":                  {By: []string{"vlanId"}},
 	"v1alpha1.AdmissionPluginConfigList": {By: []string{"name"}},
 	"extensions.ConfigFileList":          {By: []string{"mountPath"}},
+	"hypervisor.VirtualMachineDiskList":  {By: []string{"name"}, Unnamed: true},
 	"security.ImageVerificationRules":    {By: []string{"image"}, Replace: true},
 }
 
@@ -55,17 +70,17 @@ var leaves = map[string]string{
 	"v1alpha1.Base64Bytes":            "bytes",
 	"v1alpha1.Endpoint":               "url",
 	"meta.URL":                        "url",
-	"v1alpha1.Unstructured":           "object",
-	"v1alpha1.Args":                   "args",
+	"meta.Unstructured":               "object",
+	"meta.Args":                       "args",
+	"block.UserVolumeMountMode":       "octal",
 	"v1alpha1.DiskSize":               "disksize",
 	"v1alpha1.InstallDiskSizeMatcher": "diskmatcher",
-	"block.Size":                      "size",
-	"block.ByteSize":                  "bytesize",
-	"block.PercentageSize":            "percentage",
+	"meta.Size":                       "size",
+	"meta.ByteSize":                   "bytesize",
 	"network.PortRange":               "portrange",
-	"network.Prefix":                  "prefix",
-	"network.Addr":                    "address",
-	"network.AddrPort":                "addressport",
+	"meta.Prefix":                     "prefix",
+	"meta.Addr":                       "address",
+	"meta.AddrPort":                   "addressport",
 	"netip.Prefix":                    "prefix",
 	"netip.Addr":                      "address",
 	"netip.AddrPort":                  "addressport",
@@ -73,116 +88,103 @@ var leaves = map[string]string{
 	"cel.Expression":                  "cel",
 
 	// Certificates and keys have no named fields that a patch could delete, and reading a value sets all of them.
-	"x509.PEMEncodedCertificate":       "pem crt",
-	"x509.PEMEncodedKey":               "pem key",
-	"x509.PEMEncodedCertificateAndKey": "pem crt key",
+	"x509.PEMEncodedCertificate":       "pem:crt",
+	"x509.PEMEncodedKey":               "pem:key",
+	"x509.PEMEncodedCertificateAndKey": "pem:crt,key",
 }
 
 // trimmed are strings from which Talos removes leading spaces.
 var trimmed = map[string]string{"v1alpha1.ClusterInlineManifest.contents": "trimmed"}
+
+// shorthands are structs that also read a text, as the value of this field.
+var shorthands = map[string]string{"container.ContainerDependency": "name", "container.ContainerSeccomp": "type"}
+
+// Talos keeps the list of its kinds in an internal package.
+//
+//go:linkname registeredKinds github.com/siderolabs/talos/pkg/machinery/config/internal/registry.Kinds
+func registeredKinds() []string
+
+//go:linkname registeredDocument github.com/siderolabs/talos/pkg/machinery/config/internal/registry.New
+func registeredDocument(kind, version string) (config.Document, error)
+
+// newDocument returns an empty document of a registered kind.
+func newDocument(kind string) config.Document {
+	document, err := registeredDocument(kind, "v1alpha1")
+	if err != nil {
+		panic(err) // every kind has this version
+	}
+
+	return document
+}
 
 func schema(_ context.Context, args []string) (any, error) {
 	if err := newFlags("schema").parse(args); err != nil {
 		return nil, err
 	}
 
-	newer, err := newerStructure()
-	if err != nil {
-		return nil, err
-	}
-
-	d, err := published(newer)
-	if err != nil {
-		return nil, err
-	}
-
-	if err := d.addNewer(newer); err != nil {
-		return nil, err
-	}
-
-	// Talos writes the names of these kinds differently from the schema.
-	d.Kinds["UnattendedInstallConfig"] = d.Kinds["UnattendedInstall"]
-	delete(d.Kinds, "UnattendedInstall")
-	delete(d.Kinds, "KubeSpanEndpoints")
-
-	return d.table, nil
+	return facts()
 }
 
-// published returns the table of the published types. The newer schema provides only the names of kinds.
-func published(newer jsonSchema) (*dumper, error) {
-	d := &dumper{table{
-		Source:  "Talos machinery v1.13.5, by reflection, and the structure of the documents of Talos 1.14 and 1.15",
-		Kinds:   map[string]kindEntry{},
-		Structs: map[string]map[string]string{},
-		Lists:   map[string]listEntry{},
-		Enums:   map[string][]string{},
-	}}
+// facts returns the whole table.
+func facts() (table, error) {
+	result := types()
+	result.Switches = switches()
 
-	// The newer schema does not contain these kinds, or has another name for them.
-	kinds := []string{"ImageVerificationConfig", "KubeSpanEndpointsConfig"}
+	for kind, entry := range result.Kinds {
+		var err error
 
-	for _, ref := range newer.OneOf {
-		kinds = append(kinds, newer.Defs[ref.name()].Properties["kind"].Enum...)
-	}
-
-	for _, kind := range kinds {
-		if _, err := newDocument(kind); err != nil {
-			continue
+		if entry.Redacted, err = result.redactedFields(kind); err != nil {
+			return result, fmt.Errorf("%s: %w", kind, err)
 		}
 
-		if err := d.known(kind); err != nil {
-			return nil, err
+		result.Kinds[kind] = entry
+	}
+
+	return result, nil
+}
+
+// types returns the part of the table that reflection finds.
+func types() table {
+	result := table{
+		Library:    strings.TrimSpace(gendata.VersionTag),
+		Kinds:      map[string]kindEntry{},
+		Structs:    map[string]map[string]string{},
+		Lists:      map[string]listEntry{},
+		Enums:      map[string][]string{},
+		Shorthands: shorthands,
+		Unknown:    []string{},
+	}
+
+	for _, kind := range registeredKinds() {
+		document := newDocument(kind)
+		entry := kindEntry{Type: result.goType(reflect.TypeOf(document).Elem())}
+		_, entry.Named = document.(config.NamedDocument)
+		_, entry.ControlPlaneOnly = document.(container.ControlplaneOnlyConfig)
+		_, entry.ReplacesFields = document.(container.V1Alpha1ConflictValidator)
+
+		if conflicting, ok := document.(config.ConflictingDocument); ok {
+			entry.Conflicts = conflicting.ConflictsWithKinds()
 		}
+
+		result.Kinds[kind] = entry
 	}
 
-	name, err := d.goType(reflect.TypeFor[v1alpha1.Config]())
-	d.Kinds[v1alpha1.Version] = kindEntry{Type: name}
-
-	return d, err
+	return result
 }
 
-type dumper struct{ table }
+// withoutTags returns the type in the notation of a field.
+func withoutTags(notation string) string {
+	plain, _, _ := strings.Cut(notation, " ")
 
-// known adds a kind from Talos's own types.
-func (d *dumper) known(kind string) error {
-	document, err := newDocument(kind)
-	if err != nil {
-		return err
-	}
-
-	name, err := d.goType(reflect.TypeOf(document).Elem())
-	if err != nil {
-		return err
-	}
-
-	_, named := document.(config.NamedDocument)
-	entry := kindEntry{Type: name, Named: named}
-
-	if conflicting, ok := document.(config.ConflictingDocument); ok {
-		entry.Conflicts = conflicting.ConflictsWithKinds()
-	}
-
-	d.Kinds[kind] = entry
-
-	return nil
-}
-
-// newDocument creates an empty document of a kind with Talos's loader, because its registry is internal.
-func newDocument(kind string) (config.Document, error) {
-	provider, err := configloader.NewFromBytes([]byte("apiVersion: v1alpha1\nkind: " + kind + "\n"))
-	if err != nil {
-		return nil, err
-	}
-
-	return provider.Documents()[0], nil
+	return plain
 }
 
 // goType converts a type to the notation of the table and adds the structs that it refers to.
-func (d *dumper) goType(t reflect.Type) (string, error) {
+func (d *table) goType(t reflect.Type) string {
 	name := t.String()
 
 	if leaf, ok := leaves[name]; ok {
-		return leaf, nil
+		return leaf
 	}
 
 	if _, merges := reflect.PointerTo(t).MethodByName("Merge"); merges {
@@ -192,115 +194,95 @@ func (d *dumper) goType(t reflect.Type) (string, error) {
 	if names := enumNames(t); names != nil {
 		d.Enums[name] = names
 
-		return name, nil
+		return name
+	}
+
+	if readsText(t) && shorthands[name] == "" && t != reflect.TypeFor[v1alpha1.ClusterInlineManifests]() {
+		return d.unknown(t)
 	}
 
 	switch t.Kind() {
 	case reflect.Pointer:
-		return d.wrap("*", t.Elem())
+		return "*" + d.goType(t.Elem())
 	case reflect.Slice:
-		if readsText(t) && t != reflect.TypeFor[v1alpha1.ClusterInlineManifests]() {
-			return "", fmt.Errorf("%s reads YAML in its own way, which the table has no word for", name)
-		}
-
-		return d.wrap("[]", t.Elem())
+		return "[]" + d.goType(t.Elem())
 	case reflect.Map:
-		return d.wrap("map[]", t.Elem())
+		return "map[]" + d.goType(t.Elem())
 	case reflect.Struct:
 		return d.goStruct(t)
 	case reflect.Interface:
-		return "any", nil
+		return "any"
 	case reflect.String, reflect.Bool,
 		reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64,
 		reflect.Uint, reflect.Uint8, reflect.Uint16, reflect.Uint32, reflect.Uint64,
 		reflect.Float32, reflect.Float64:
-		if readsText(t) {
-			return "", fmt.Errorf("%s reads text in its own way, which the table has no word for", name)
-		}
-
-		return t.Kind().String(), nil
+		return t.Kind().String()
 	default:
-		return "", fmt.Errorf("%s: kind %s has no notation", name, t.Kind())
+		return d.unknown(t)
 	}
 }
 
-func (d *dumper) wrap(prefix string, t reflect.Type) (string, error) {
-	inner, err := d.goType(t)
+func (d *table) unknown(t reflect.Type) string {
+	if !slices.Contains(d.Unknown, t.String()) {
+		d.Unknown = append(d.Unknown, t.String())
+	}
 
-	return prefix + inner, err
+	return "any"
 }
 
-func (d *dumper) goList(t reflect.Type) (string, error) {
+func (d *table) goList(t reflect.Type) string {
 	entry, ok := keyed[t.String()]
 	if !ok {
-		return "", fmt.Errorf("%s merges in its own way, which the table does not know", t)
+		return d.unknown(t)
 	}
 
-	of, err := d.goType(t.Elem())
-	if err != nil {
-		return "", err
-	}
-
-	entry.Of = of
+	entry.Of = d.goType(t.Elem())
 	d.Lists[t.String()] = entry
 
-	return t.String(), nil
+	return t.String()
 }
 
-func (d *dumper) goStruct(t reflect.Type) (string, error) {
+func (d *table) goStruct(t reflect.Type) string {
 	name := t.String()
 
 	if d.Structs[name] != nil {
-		return name, nil
-	}
-
-	if readsText(t) {
-		return "", fmt.Errorf("%s reads YAML in its own way, which the table has no word for", name)
+		return name
 	}
 
 	fields := map[string]string{}
 	d.Structs[name] = fields
 
-	for i := range t.NumField() {
-		field := t.Field(i)
-		tag, options, _ := strings.Cut(field.Tag.Get("yaml"), ",")
+	for field := range t.Fields() {
+		key, isInline := yamlKey(field)
 
-		if tag == "-" || !field.IsExported() {
-			continue
+		switch {
+		case isInline:
+			maps.Copy(fields, d.Structs[d.goType(field.Type)])
+		case trimmed[name+"."+key] != "":
+			fields[key] = trimmed[name+"."+key]
+		case key != "":
+			tags := splitWords(field.Tag.Get("merge") + "," + field.Tag.Get("talos"))
+			fields[key] = strings.Join(append([]string{d.goType(field.Type)}, tags...), " ")
 		}
-
-		if strings.Contains(options, "inline") {
-			inner, err := d.goType(field.Type)
-			if err != nil {
-				return "", err
-			}
-
-			maps.Copy(fields, d.Structs[inner])
-
-			continue
-		}
-
-		if tag == "" {
-			tag = strings.ToLower(field.Name)
-		}
-
-		notation, err := d.goType(field.Type)
-		if err != nil {
-			return "", fmt.Errorf("%s.%s: %w", name, tag, err)
-		}
-
-		if field.Tag.Get("merge") == "replace" {
-			notation += " replace"
-		}
-
-		if special, ok := trimmed[name+"."+tag]; ok {
-			notation = special
-		}
-
-		fields[tag] = notation
 	}
 
-	return name, nil
+	return name
+}
+
+// yamlKey returns the name of a field in YAML, which is empty if it has none.
+func yamlKey(field reflect.StructField) (key string, isInline bool) {
+	key, options, _ := strings.Cut(field.Tag.Get("yaml"), ",")
+
+	switch {
+	case key == "-" || !field.IsExported():
+		return "", false
+	case strings.Contains(options, "inline"):
+		return "", true
+	case key == "":
+		return strings.ToLower(field.Name), false
+	default:
+		return key, false
+	}
 }
 
 func readsText(t reflect.Type) bool {

@@ -131,7 +131,7 @@ func loadBundle(file string) (*secrets.Bundle, error) {
 		return nil, fmt.Errorf("secrets bundle %s: %w", file, err)
 	}
 
-	if err := bundle.Validate(); err != nil {
+	if err := bundle.Validate(config.TalosVersionCurrent); err != nil {
 		return nil, fmt.Errorf("secrets bundle %s: %w", file, err)
 	}
 

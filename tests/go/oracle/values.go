@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"go.yaml.in/yaml/v4"
 )
 
 // value generates a value of a type with this maximum depth.
@@ -33,17 +35,17 @@ func (g *generator) value(notation string, depth int) any {
 
 		for _, key := range slices.Sorted(maps.Keys(fields)) {
 			if key != "kind" && key != "apiVersion" && (depth > 0 && g.IntN(3) == 0 || slices.Contains([]string{"name", "interface", "mountPath", "image", "vlanId"}, key)) {
-				made[key] = g.value(strings.TrimSuffix(fields[key], " replace"), depth-1)
+				made[key] = g.value(withoutTags(fields[key]), depth-1)
 			}
 		}
 
 		return made
 	}
 
-	if fields, ok := strings.CutPrefix(notation, "pem "); ok {
+	if fields, ok := strings.CutPrefix(notation, "pem:"); ok {
 		made := map[string]any{}
 
-		for _, key := range strings.Fields(fields) {
+		for _, key := range splitWords(fields) {
 			if g.IntN(3) > 0 {
 				made[key] = g.value("bytes", 0)
 			}
@@ -52,16 +54,23 @@ func (g *generator) value(notation string, depth int) any {
 		return made
 	}
 
-	choices, ok := samples[notation]
-	if !ok {
-		if strings.HasPrefix(notation, "int") || strings.HasPrefix(notation, "uint") {
-			choices = []any{0, 1, 7, 100}
-		} else {
-			panic("no sample of " + notation)
-		}
-	}
+	choices := samplesOf(notation)
 
 	return choices[g.IntN(len(choices))]
+}
+
+// samplesOf returns values of a type without fields. The first one is valid, and not empty.
+func samplesOf(notation string) []any {
+	if strings.HasPrefix(notation, "int") || strings.HasPrefix(notation, "uint") {
+		return []any{1, 0, 7, 100}
+	}
+
+	choices, ok := samples[notation]
+	if !ok {
+		panic("no sample of " + notation)
+	}
+
+	return choices
 }
 
 func (g *generator) listOf(of string, depth int) any {
@@ -95,13 +104,13 @@ var samples = map[string][]any{
 	"any":         {"a", 1, true, []any{1}, map[string]any{"a": "b"}},
 	"duration":    {"1h", "0s", "1m30s", "1.5s", "300ms", "-2h45m", 0},
 	"bytes":       {"YQ==", "Yg==", ""},
-	"url":         {"https://a:6443", "https://b.example/path?x=y", "tcp://10.0.0.1:514", "https://c/", ""},
+	"url":         {"https://a:6443/?jointoken=b", "https://a:6443", "https://b.example/path?x=y", "tcp://10.0.0.1:514", "https://c/", ""},
 	"args":        {map[string]any{"x": "1"}, map[string]any{"x": "2", "y": ""}, map[string]any{}},
 	"disksize":    {"10GB", "1.5 GiB", 1000, "2000", "123456"},
 	"diskmatcher": {">= 10GB", "<1TB", "4GB", "== 100"},
 	"size":        {"10GiB", "50%", "1.5GB", "", "-2GB"},
 	"bytesize":    {"10GiB", "", "100MB"},
-	"percentage":  {"50%"},
+	"octal":       {&yaml.Node{Kind: yaml.ScalarNode, Value: "0o2770"}, &yaml.Node{Kind: yaml.ScalarNode, Value: "0755"}, 0},
 	"portrange":   {80, "1000-2000", "443-443"},
 	"prefix":      {"10.0.0.0/8", "192.168.1.5/24", "fd00::/64", "2001:DB8::/32"},
 	"address":     {"10.0.0.1", "fd00::1", "fe80::1%eth0", ""},

@@ -18,6 +18,18 @@ use serde_json::{Value, json};
 /// Label of objects that tests exclude from the webhooks.
 pub const WITHOUT_WEBHOOK: &str = "stored-before";
 
+/// The newest release of Talos that the simulator knows.
+pub const NEWEST_TALOS: &str = "v1.15.0";
+/// The release for tests of what Talos did up to 1.14. It is the one of the simulator's recordings.
+pub const TALOS_1_14: &str = "v1.14.0-beta.1";
+
+/// Returns the release that a TalosCluster declares for machines with this version, which may be a pre-release.
+pub fn declared_talos(version: &str) -> &str {
+    version
+        .split_once('-')
+        .map_or(version, |(release, _)| release)
+}
+
 /// The composition of a cluster. Nodes are named `NAME-cp-1`, `NAME-worker-1`, `NAME-orphan-1`, …
 #[derive(Clone, Debug)]
 pub struct ClusterSetup {
@@ -35,6 +47,8 @@ pub struct ClusterSetup {
     pub access: &'static str,
     /// `kubernetesVersion` of the TalosCluster.
     pub kubernetes: &'static str,
+    /// The version of Talos in the TalosCluster, and on its nodes.
+    pub talos: &'static str,
     /// Changes the specification of a node before it starts.
     pub adjust: fn(&mut NodeSpec),
     /// Algorithm of the bundle's Talos API CA.
@@ -54,9 +68,26 @@ impl ClusterSetup {
             orphan_control_planes: 0,
             access: "self",
             kubernetes: "v1.37.2",
+            talos: NEWEST_TALOS,
             adjust: |_| {},
             os_ca: Algorithm::Ed25519,
             timings: Timings::default(),
+        }
+    }
+
+    /// Returns the same with a P-384 CA, as Talos 1.15 creates it. Its signatures need more processor time.
+    pub fn with_p384(name: &str) -> Self {
+        Self {
+            os_ca: Algorithm::P384,
+            ..Self::new(name)
+        }
+    }
+
+    /// Returns the same with [`TALOS_1_14`].
+    pub fn with_talos_1_14(name: &str) -> Self {
+        Self {
+            talos: TALOS_1_14,
+            ..Self::new(name)
         }
     }
 }
@@ -250,7 +281,7 @@ impl GroundCluster {
                 "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosCluster",
                 "metadata": {"name": self.name, "namespace": NAMESPACE},
                 "spec": {
-                    "endpoint": endpoint, "talosVersion": "v1.14.0", "kubernetesVersion": setup.kubernetes,
+                    "endpoint": endpoint, "talosVersion": declared_talos(setup.talos), "kubernetesVersion": setup.kubernetes,
                     "secretsBundleRef": {"name": secret_name(&self.name)}, "kubernetesAccess": setup.access,
                 },
             }),
@@ -294,6 +325,7 @@ fn nodes(setup: &ClusterSetup, subnet: Subnet) -> Vec<NodeSpec> {
                 mode: ichor_simulator::StartMode::Configured,
                 role,
                 cluster: Some(setup.name.clone()),
+                talos_version: setup.talos.to_owned(),
                 ..NodeSpec::default()
             };
             (setup.adjust)(&mut node);

@@ -12,7 +12,7 @@ use k8s_openapi::api::admissionregistration::v1::{
     MutatingWebhookConfiguration, ValidatingWebhookConfiguration,
 };
 use k8s_openapi::api::coordination::v1::Lease;
-use k8s_openapi::api::core::v1::Secret;
+use k8s_openapi::api::core::v1::{Node, Secret};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::Api;
 use kube::api::{ApiResource, DeleteParams, DynamicObject, ListParams, PostParams};
@@ -31,7 +31,7 @@ const IDLE: Duration = Duration::from_mins(1);
 /// Most of the tests wait, so several run at the same time. A control plane is started when it is needed.
 static SLOTS: [Mutex<Option<Installation>>; 5] = [const { Mutex::const_new(None) }; 5];
 
-/// A control plane that no other test uses, as after the installation of Ichor. Only Nodes, Events, RoleBindings and the audit log of earlier
+/// A control plane that no other test uses, as after the installation of Ichor. Only Events, RoleBindings and the audit log of earlier
 /// tests are kept. It must be dropped after the controllers of the test.
 #[derive(Debug)]
 pub struct ExclusivePlane {
@@ -147,6 +147,9 @@ impl Installation {
             leftovers::delete_all(&self.plane).await.map(Some)
         })
         .await?;
+        // A Node that is not ready would hold the drain of the next test's only worker.
+        let nodes: Api<Node> = Api::all(client.clone());
+        nodes.delete_collection(&delete, &all).await?;
         let leases: Api<Lease> = Api::namespaced(client.clone(), NAMESPACE);
         leases.delete_collection(&delete, &all).await?;
         let secrets: Api<Secret> = Api::namespaced(client.clone(), NAMESPACE);

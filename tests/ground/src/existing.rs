@@ -41,7 +41,7 @@ pub struct ExistingMachine {
 impl ExistingMachine {
     /// Returns a machine whose host name is set in the form of its contract.
     pub fn new(name: &str, contract: &'static str, talos: &'static str, patches: &[&str]) -> Self {
-        let hostname = if ["v1.12", "v1.13", "v1.14"].contains(&contract) {
+        let hostname = if ["v1.12", "v1.13", "v1.14", "v1.15"].contains(&contract) {
             format!("{{apiVersion: v1alpha1, kind: HostnameConfig, auto: 'off', hostname: {name}}}")
         } else {
             format!("machine: {{network: {{hostname: {name}}}}}")
@@ -200,7 +200,12 @@ impl ExistingCluster {
         }
         let (now, folder) = (time::OffsetDateTime::now_utc(), TempDir::new()?);
         let (since, until) = (now - time::Duration::DAY, now + time::Duration::days(3650));
-        let os_ca = Authority::valid(Algorithm::Ed25519, Some("talos"), since, until)?;
+        let algorithm = if machines.iter().all(|it| it.talos.starts_with("v1.15")) {
+            Algorithm::P384
+        } else {
+            Algorithm::Ed25519
+        };
+        let os_ca = Authority::valid(algorithm, Some("talos"), since, until)?;
         let kubernetes_ca = Authority {
             certificate: kubernetes.ca.certificate.clone(),
             key: kubernetes.ca.key.clone(),
@@ -281,8 +286,11 @@ async fn generate(
         format!("--role={role}"),
         format!("--contract={contract}"),
         format!("--install-image=ghcr.io/siderolabs/installer:{contract}.0"),
-        // Talos 1.9 to 1.14 support it.
-        "--kubernetes-version=1.32.3".to_owned(),
+        // No release of Kubernetes runs on both Talos 1.9 and 1.15.
+        format!(
+            "--kubernetes-version=1.{}.3",
+            if contract == "v1.15" { 33 } else { 32 }
+        ),
         format!("--out={}", out.display()),
     ];
     let (ok, reply) = oracle::run(&flags.each_ref().map(String::as_str)).await?;

@@ -39,7 +39,7 @@ pub mod world;
 
 pub use balancer::Balancer;
 pub use clock::MovedClock;
-pub use cluster::{ClusterSetup, GroundCluster};
+pub use cluster::{ClusterSetup, GroundCluster, NEWEST_TALOS, TALOS_1_14, declared_talos};
 pub use control_plane::ControlPlane;
 pub use controller::{Controller, ControllerOptions};
 pub use exclusive::ExclusivePlane;

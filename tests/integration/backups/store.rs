@@ -17,7 +17,7 @@ use tokio::net::TcpListener;
 fn setup(name: &str) -> ClusterSetup {
     ClusterSetup {
         orphans: 0,
-        ..ClusterSetup::new(name)
+        ..ClusterSetup::with_talos_1_14(name)
     }
 }
 

@@ -19,7 +19,7 @@ const PASSWORD: &str = "hunter2";
 async fn cluster(name: &str) -> Result<GroundCluster> {
     let setup = ClusterSetup {
         workers: 1,
-        ..ClusterSetup::new(name)
+        ..ClusterSetup::with_talos_1_14(name)
     };
     let cluster = world().await?.cluster(&setup).await?;
     let patch = json!({

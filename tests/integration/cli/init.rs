@@ -4,13 +4,13 @@ use crate::cilium::kubelet::Kubelet;
 use crate::common::ichor;
 use crate::conformance::egress::Egress;
 use anyhow::{Context, Result, bail, ensure};
-use ichor_certs::SecretsBundle;
+use ichor_certs::{KeyKind, SecretsBundle};
 use ichor_ground::controller::{NAMESPACE, free_address};
 use ichor_ground::pki::KubernetesCa;
 use ichor_ground::proxy::{Gate, Proxy, Verdict, When};
 use ichor_ground::{
-    ControlPlane, Controller, ControllerOptions, Kubectl, Sentinels, eventually, paths, promptly,
-    wait::TIMEOUT,
+    ControlPlane, Controller, ControllerOptions, Kubectl, NEWEST_TALOS, Sentinels, ensure_eq,
+    eventually, paths, promptly, wait::TIMEOUT,
 };
 use ichor_simulator::{Action, ClusterSpec, Fault, Fleet, FleetSpec, NodeHandle, NodeSpec, Subnet};
 use serde_json::{Value, json};
@@ -152,6 +152,7 @@ async fn machines(names: &[&str], bundle: Option<&str>) -> Result<Fleet> {
     let nodes = (1..).zip(names).map(|(number, name)| NodeSpec {
         name: (*name).to_owned(),
         address: subnet.address(number),
+        talos_version: NEWEST_TALOS.to_owned(),
         ..NodeSpec::default()
     });
     let cluster = bundle.map(|bundle| ClusterSpec {
@@ -448,6 +449,13 @@ async fn init_installs_cilium_before_ichor() -> Result<()> {
     );
     let _controller = play_deployment(&plane, &egress).await?;
     user.run(&flags, 0, "manages itself").await?;
+    // The machines have booted a newer Talos than the default.
+    ensure_eq!(
+        parsed.os_ca(ichor::runtime::clock::now())?.kind(),
+        KeyKind::P384
+    );
+    let cluster = get(&kubectl, "taloscluster/lab").await?;
+    ensure_eq!(cluster["spec"]["versionContract"], json!("v1.15"));
     eventually("the condition", async || {
         Ok(get(&kubectl, "taloscluster/lab")
             .await?

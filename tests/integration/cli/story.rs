@@ -62,7 +62,7 @@ async fn one_command_reclaims_a_machine() -> Result<()> {
     let (world, alice) = (world().await?, alice().await?);
     let setup = ClusterSetup {
         adjust: |node| node.user_volumes = vec!["data".to_owned()],
-        ..ClusterSetup::new("story")
+        ..ClusterSetup::with_talos_1_14("story")
     };
     let cluster = world.cluster(&setup).await?;
     let orphan = cluster.node("orphan-1")?;

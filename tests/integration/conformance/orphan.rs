@@ -7,7 +7,7 @@ use ichor_ground::control_plane::client;
 use ichor_ground::controller::NAMESPACE;
 use ichor_ground::forward::Forward;
 use ichor_ground::{ControlPlane, Kubectl, eventually};
-use ichor_simulator::pki::{Authority, Bundle};
+use ichor_simulator::pki::{Algorithm, Authority, Bundle};
 use ichor_simulator::{Fleet, FleetSpec, Subnet, bind_control, serve_control};
 use k8s_openapi::api::core::v1::Node;
 use kube::Api;
@@ -20,7 +20,7 @@ use tokio::task::JoinSet;
 pub const CLUSTER: &str = "conformance";
 /// Its system UUID.
 pub const UUID: &str = "7d1e5a90-0042-3510-8052-b4c04f463140";
-const FLEET: &str = "clusters: [{name: conformance, bootstrapped: true}]";
+const FLEET: &str = "clusters: [{name: conformance, bootstrapped: true, p384: true}]";
 const CONTROL_PORT: u16 = 8080;
 
 pub struct Orphan {
@@ -42,7 +42,7 @@ impl Orphan {
         .await?;
         let node = json!({
             "name": "orphan", "address": orphan.address, "routable": true, "uuid": UUID,
-            "mode": "configured", "role": "worker", "cluster": CLUSTER,
+            "mode": "configured", "role": "worker", "cluster": CLUSTER, "talosVersion": ichor_ground::NEWEST_TALOS,
         });
         orphan
             .send(http::Method::POST, "nodes", node.to_string())
@@ -75,7 +75,10 @@ impl Orphan {
             certificate: plane.ca.certificate.clone(),
             key: plane.ca.key.clone(),
         };
-        let bundle = Bundle::around(&Bundle::generate()?.os_ca()?, &kubernetes_ca)?;
+        let bundle = Bundle::around(
+            &Bundle::with_os_ca(Algorithm::P384)?.os_ca()?,
+            &kubernetes_ca,
+        )?;
         let mut spec = FleetSpec::parse(FLEET)?;
         spec.clusters[0].bundle = Some(bundle.yaml()?);
         spec.clusters[0].kubeconfig = Some(plane.admin_kubeconfig().display().to_string());

@@ -8,6 +8,7 @@ use anyhow::{Result, bail, ensure};
 use async_trait::async_trait;
 use ichor_crds::conditions::{BOOTSTRAP_LOST, READY, machine as reason};
 use ichor_crds::{Approval, RETRY, TalosCluster, TalosMachine};
+use ichor_ground::NEWEST_TALOS;
 use ichor_ground::controller::NAMESPACE;
 use ichor_ground::{Kubectl, Replicas, ensure_eq, eventually};
 use ichor_simulator::{ClusterSpec, Fleet, FleetSpec, NodeHandle, NodeSpec, Role, Subnet, Timings};
@@ -39,10 +40,14 @@ impl NewMachine {
             let first = format!("{name}-first");
             nodes.push(NodeSpec::member(&first, &member, name, Role::ControlPlane)?);
         }
+        for node in &mut nodes {
+            NEWEST_TALOS.clone_into(&mut node.talos_version);
+        }
         let fleet = Fleet::start(FleetSpec {
             clusters: vec![ClusterSpec {
                 name: name.to_owned(),
                 bootstrapped: Some(has_etcd),
+                p384: true,
                 ..ClusterSpec::default()
             }],
             nodes,
@@ -87,7 +92,7 @@ impl NewMachine {
             "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosCluster",
             "metadata": {"name": self.cluster, "namespace": NAMESPACE},
             "spec": {
-                "endpoint": self.endpoint, "talosVersion": "v1.14.0", "kubernetesVersion": "v1.37.2",
+                "endpoint": self.endpoint, "talosVersion": NEWEST_TALOS, "kubernetesVersion": "v1.37.2",
                 "secretsBundleRef": {"name": format!("{}-bundle", self.cluster)},
                 "kubernetesAccess": "bundle", "bootstrap": true,
             },

@@ -37,7 +37,7 @@ impl Reclaim {
         scenario: Scenario,
         name: &str,
     ) -> Result<Self> {
-        let mut setup = ClusterSetup::new(name);
+        let mut setup = ClusterSetup::with_p384(name);
         let mut short = "orphan-1";
         if scenario == Scenario::ControlPlane {
             short = "orphan-cp-1";

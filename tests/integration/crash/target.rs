@@ -61,7 +61,7 @@ impl Target {
             kind,
             machines: machines.collect(),
             spec: json!({"clusterRef": {"name": name}, "kind": kind}),
-            new_ca: Bundle::generate()?,
+            new_ca: Bundle::with_os_ca(setup.os_ca)?,
             hanging: None,
             cluster,
         };
@@ -89,7 +89,7 @@ impl Target {
         run_needed_pod(&self.cluster, &hanging.hostname()).await?;
         upgraded.fault(Fault::on("Upgrade", Action::Hang).times(1));
         let block =
-            json!({"version": "v1.14.3", "target": {"machines": [upgraded.uuid().to_lowercase()]}});
+            json!({"version": "v1.15.1", "target": {"machines": [upgraded.uuid().to_lowercase()]}});
         let upgrade = json!({
             "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosOperation",
             "metadata": {"name": format!("{name}-upgrade"), "namespace": NAMESPACE},
@@ -124,7 +124,7 @@ impl Target {
             }
             OperationKind::TalosUpgrade => {
                 let is_older = node.talos_version() == OLDER_TALOS;
-                let version = if is_older { "v1.13.9" } else { "v1.14.3" };
+                let version = if is_older { "v1.13.9" } else { "v1.15.1" };
                 ("talosUpgrade", json!({"version": version}))
             }
             OperationKind::KubernetesUpgrade => {
@@ -244,7 +244,7 @@ fn setup(scenario: Scenario, kind: OperationKind, name: &str) -> Result<ClusterS
     let mut setup = ClusterSetup {
         orphans: 0,
         timings: timings(),
-        ..ClusterSetup::new(name)
+        ..ClusterSetup::with_p384(name)
     };
     match kind {
         OperationKind::Reboot
@@ -267,6 +267,7 @@ fn setup(scenario: Scenario, kind: OperationKind, name: &str) -> Result<ClusterS
     }
     if scenario == Scenario::OlderUpgrade {
         setup.kubernetes = "v1.35.0";
+        setup.talos = ichor_ground::TALOS_1_14;
         setup.adjust = |node| OLDER_TALOS.clone_into(&mut node.talos_version);
     }
     Ok(setup)

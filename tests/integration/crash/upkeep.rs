@@ -13,6 +13,7 @@ use async_trait::async_trait;
 use ichor_core::operations::is_over;
 use ichor_crds::conditions::{READY, machine as reason};
 use ichor_crds::{AUTOMATIC, RiskyChange, TalosCluster, TalosMachine, TalosOperation};
+use ichor_ground::NEWEST_TALOS;
 use ichor_ground::controller::NAMESPACE;
 use ichor_ground::{ControlPlane, Kubectl, Replicas, ensure_eq, eventually};
 use ichor_simulator::pki::{Algorithm, Authority, Bundle};
@@ -170,7 +171,7 @@ pub fn cluster(name: &str, endpoint: &str) -> Value {
         "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosCluster",
         "metadata": {"name": name, "namespace": NAMESPACE},
         "spec": {
-            "endpoint": endpoint, "talosVersion": "v1.14.0", "kubernetesVersion": "v1.37.2",
+            "endpoint": endpoint, "talosVersion": NEWEST_TALOS, "kubernetesVersion": "v1.37.2",
             "secretsBundleRef": {"name": format!("{name}-bundle")},
             "kubernetesAccess": "self", "bootstrap": true,
         },
@@ -183,11 +184,14 @@ pub async fn start(plane: &ControlPlane, name: &str, machines: &[(&str, Role)]) 
         certificate: plane.ca.certificate.clone(),
         key: plane.ca.key.clone(),
     };
-    let os_ca = Authority::new(Algorithm::Ed25519, Some("talos"))?;
+    let os_ca = Authority::new(Algorithm::P384, Some("talos"))?;
     let subnet = Subnet::claim()?;
     let nodes = machines.iter().zip(1..).map(|((short, role), number)| {
         let address = subnet.address(number).to_string();
-        NodeSpec::member(&format!("{name}-{short}"), &address, name, *role)
+        anyhow::Ok(NodeSpec {
+            talos_version: NEWEST_TALOS.to_owned(),
+            ..NodeSpec::member(&format!("{name}-{short}"), &address, name, *role)?
+        })
     });
     Fleet::start(FleetSpec {
         clusters: vec![ClusterSpec {

@@ -188,7 +188,9 @@ async fn an_upgrade_that_is_created_between_two_leaders_needs_no_resume() -> Res
     let first = replicas.replica().await?;
     first.leads().await?;
     let _second = replicas.replica().await?;
-    let cluster = replicas.cluster(&ClusterSetup::new("between")).await?;
+    let cluster = replicas
+        .cluster(&ClusterSetup::with_talos_1_14("between"))
+        .await?;
     let kubectl = cluster.kubectl();
     let upgrade = json!({
         "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosOperation", "metadata": {"name": "between", "namespace": NAMESPACE},

@@ -1,6 +1,7 @@
 //! Tests new machines whose hardware or image needs more than the defaults.
 
 use crate::cli::terminal::{check_output, plugins, run};
+use crate::machines::talos_1_14;
 use crate::machines::{NewCluster, ground, machine, set_status};
 use anyhow::{Context as _, Result, ensure};
 use ichor_crds::conditions::machine::{MAINTENANCE_CERTIFICATE_CHANGED, RENDER_FAILED};
@@ -47,7 +48,7 @@ async fn a_machine_without_schematic_permanent_mac_and_disk_serials_joins() -> R
         },
         permanent_macs: false,
         disks: vec![disk("vda"), disk("vdb")],
-        ..NodeSpec::maintenance("plain-cp", &address.to_string())?
+        ..cluster.blank("plain-cp", &address.to_string())?
     };
     let node = cluster.fleet.add(spec).await?;
     let mut fields = json!({
@@ -91,7 +92,7 @@ async fn a_first_control_plane_needs_its_own_installer_and_is_reset_in_its_first
             secure_boot: true,
             ..ImageSpec::default()
         },
-        ..NodeSpec::maintenance("signed-cp", &subnet.address(1).to_string())?
+        ..cluster.blank("signed-cp", &subnet.address(1).to_string())?
     };
     let node = cluster.fleet.add(spec).await?;
     node.hold_etcd(true);
@@ -114,7 +115,7 @@ async fn a_first_control_plane_needs_its_own_installer_and_is_reset_in_its_first
     cluster.reports(&node, RENDER_FAILED).await?;
     cluster.wait_for_message(&node, "Secure Boot").await?;
     ensure_eq!(cluster.calls("ApplyConfiguration"), [0]);
-    let patch = "{apiVersion: v1alpha1, kind: UnattendedInstallConfig, installer: {image: 'example.com/signed:v1.14.0'}}";
+    let patch = "{apiVersion: v1alpha1, kind: UnattendedInstallConfig, installer: {image: 'example.com/signed:v1.15.0'}}";
     apply(&json!({
         "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosConfigPatch",
         "metadata": {"name": "signed", "namespace": NAMESPACE},
@@ -153,7 +154,7 @@ async fn a_schematic_is_checked_and_registered_before_the_first_installation() -
     let factory = ImageFactory::start().await?;
     // Workers get the version of the control plane, so the factory must have that version.
     let cluster = NewCluster::start_with(
-        "extended",
+        talos_1_14("extended"),
         &["extended-cp"],
         ClusterSpec::default(),
         |node| {
@@ -247,7 +248,7 @@ async fn a_worker_loses_its_extension_only_if_a_script_names_it(
 
 #[tokio::test]
 async fn a_missing_installer_is_named_at_stage_installing_and_its_remedy_works() -> Result<()> {
-    let cluster = NewCluster::start("absent", &["absent-cp"]).await?;
+    let cluster = NewCluster::start(talos_1_14("absent"), &["absent-cp"]).await?;
     let node = cluster.fleet.node("absent-cp")?;
     node.fail_first_install(Some("failed to pull image: not found"));
     let older =
@@ -275,7 +276,7 @@ async fn a_failed_installer_gets_no_bootstrap_and_its_remedy_works() -> Result<(
     let subnet = Subnet::claim()?;
     let spec = NodeSpec {
         disks: vec![DiskSpec::virtio("vda", "A"), DiskSpec::sata("sda", "B")],
-        ..NodeSpec::maintenance("unbootable-cp", &subnet.address(1).to_string())?
+        ..cluster.blank("unbootable-cp", &subnet.address(1).to_string())?
     };
     let node = cluster.fleet.add(spec).await?;
     let fields = json!({"install": {"diskSelector": {"wwid": node.disks()[1].wwid}}});

@@ -14,7 +14,9 @@ use ichor_crds::conditions::{BOOTSTRAP_LOST, READY};
 use ichor_crds::{RETRY, TalosCluster, TalosMachine};
 use ichor_ground::controller::{NAMESPACE, SHORT_DEADLINE};
 use ichor_ground::leftovers::{Objects, delete_ended};
-use ichor_ground::{OwnWorld, SharedWorld, World, ensure_eq, eventually};
+use ichor_ground::{
+    NEWEST_TALOS, OwnWorld, SharedWorld, TALOS_1_14, World, declared_talos, ensure_eq, eventually,
+};
 use ichor_simulator::{Action, ClusterSpec, Fault, Fleet, FleetSpec, NodeHandle, NodeSpec, Subnet};
 use k8s_openapi::api::core::v1::Event;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -47,9 +49,33 @@ async fn own_ground(deadline: &str, value: &str) -> Result<OwnWorld> {
     OwnWorld::start(common::ichor(), &flags).await
 }
 
+/// The name of a cluster, and the Talos of its machines. With only a name, that is the newest.
+#[derive(Clone, Copy)]
+struct Site {
+    name: &'static str,
+    talos: &'static str,
+}
+
+impl From<&'static str> for Site {
+    fn from(name: &'static str) -> Self {
+        Self {
+            name,
+            talos: NEWEST_TALOS,
+        }
+    }
+}
+
+fn talos_1_14(name: &'static str) -> Site {
+    Site {
+        name,
+        talos: TALOS_1_14,
+    }
+}
+
 /// Machines in maintenance mode, and the cluster that they become.
 struct NewCluster {
     name: &'static str,
+    talos: &'static str,
     fleet: Fleet,
     /// Nothing answers there.
     endpoint: String,
@@ -60,26 +86,28 @@ struct NewCluster {
 
 impl NewCluster {
     /// Starts machines with these host names. Those with "cp" become control planes, and those with "unnamed" get no `spec.hostname`.
-    async fn start(name: &'static str, hosts: &[&str]) -> Result<Self> {
-        Self::start_as(name, hosts, ClusterSpec::default()).await
+    async fn start(site: impl Into<Site>, hosts: &[&str]) -> Result<Self> {
+        Self::start_as(site, hosts, ClusterSpec::default()).await
     }
 
     /// Does the same for a cluster with other properties.
-    async fn start_as(name: &'static str, hosts: &[&str], spec: ClusterSpec) -> Result<Self> {
-        Self::start_with(name, hosts, spec, |_| {}).await
+    async fn start_as(site: impl Into<Site>, hosts: &[&str], spec: ClusterSpec) -> Result<Self> {
+        Self::start_with(site, hosts, spec, |_| {}).await
     }
 
     /// Does the same for machines with other properties.
     async fn start_with(
-        name: &'static str,
+        site: impl Into<Site>,
         hosts: &[&str],
         spec: ClusterSpec,
         edit: fn(&mut NodeSpec),
     ) -> Result<Self> {
+        let Site { name, talos } = site.into();
         let subnet = Subnet::claim()?;
         let nodes = (1_u8..).zip(hosts).map(|(number, host)| {
             let address = subnet.address(number).to_string();
             let mut node = NodeSpec::maintenance(host, &address)?;
+            talos.clone_into(&mut node.talos_version);
             edit(&mut node);
             Ok(node)
         });
@@ -101,10 +129,19 @@ impl NewCluster {
         Ok(Self {
             _objects: Objects::new(plane, name),
             name,
+            talos,
             fleet: fleet.await?,
             endpoint: format!("https://{}:6443", subnet.address(200)),
             machines: Api::namespaced(client.clone(), NAMESPACE),
             clusters: Api::namespaced(client, NAMESPACE),
+        })
+    }
+
+    /// Describes another machine in maintenance mode, with the cluster's Talos.
+    fn blank(&self, host: &str, address: &str) -> Result<NodeSpec> {
+        Ok(NodeSpec {
+            talos_version: self.talos.to_owned(),
+            ..NodeSpec::maintenance(host, address)?
         })
     }
 
@@ -117,7 +154,7 @@ impl NewCluster {
     async fn approve_in(&self, fields: &Value) -> Result<()> {
         let name = self.name;
         let mut spec = json!({
-            "endpoint": self.endpoint, "talosVersion": "v1.14.0", "kubernetesVersion": "v1.37.2",
+            "endpoint": self.endpoint, "talosVersion": declared_talos(self.talos), "kubernetesVersion": "v1.37.2",
             "secretsBundleRef": {"name": name}, "kubernetesAccess": "bundle",
         });
         for (field, value) in fields.as_object().into_iter().flatten() {
@@ -275,7 +312,7 @@ fn machine(cluster: &str, node: &NodeHandle) -> Value {
 #[tokio::test]
 async fn machines_approved_in_the_same_second_all_join_with_one_bootstrap() -> Result<()> {
     let hosts = ["new-cp-1", "new-cp-2", "new-cp-3", "new-worker"];
-    let cluster = NewCluster::start("new", &hosts).await?;
+    let cluster = NewCluster::start(talos_1_14("new"), &hosts).await?;
     approve_with_slow_promotion(&cluster).await?;
     cluster.joined().await?;
     ensure_eq!(cluster.fleet.etcd_members("new")?.len(), 3);

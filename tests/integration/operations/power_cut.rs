@@ -41,7 +41,7 @@ async fn a_deadline_holds_against_a_budget_a_hanging_worker_and_an_upgrade() -> 
     upgraded.fault(Fault::on("Upgrade", Action::Hang).times(1));
     let one = json!({"machines": [upgraded.uuid().to_lowercase()]});
     let upgrade =
-        json!({"kind": "talosUpgrade", "talosUpgrade": {"version": "v1.14.3", "target": one}});
+        json!({"kind": "talosUpgrade", "talosUpgrade": {"version": "v1.15.1", "target": one}});
     target.request("hurried-upgrade", upgrade).await?;
     is_called(upgraded, "Upgrade").await?;
     hanging.fault(Fault::always(Action::Hang));
@@ -94,7 +94,7 @@ async fn every_living_machine_is_asked_although_the_api_server_dies_with_the_mai
         control_planes: 3,
         workers: 1,
         orphans: 0,
-        ..ClusterSetup::new("rack")
+        ..ClusterSetup::with_talos_1_14("rack")
     };
     let rack = Rack::start(&plane, &setup).await?;
     let [dead, first, second, worker] = rack.target.cluster.fleet.nodes() else {
@@ -144,7 +144,7 @@ async fn without_the_webhook_a_low_battery_stops_the_cluster_and_the_status_says
     let setup = ClusterSetup {
         workers: 1,
         orphans: 0,
-        ..ClusterSetup::new("rack")
+        ..ClusterSetup::with_talos_1_14("rack")
     };
     let mut rack = Rack::start(&plane, &setup).await?;
     rack.ups.play("mains")?;
@@ -345,7 +345,7 @@ async fn a_ups_shuts_its_cluster_down_once_for_each_outage_and_never_after_a_boo
     let setup = ClusterSetup {
         workers: 2,
         orphans: 0,
-        ..ClusterSetup::new("rack")
+        ..ClusterSetup::with_talos_1_14("rack")
     };
     let mut rack = Rack::start(&plane, &setup).await?;
     let nodes = rack.target.cluster.fleet.nodes().to_vec();

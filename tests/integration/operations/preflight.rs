@@ -25,7 +25,7 @@ async fn start(name: &str, workers: u8) -> Result<(Target, ControlPlane)> {
         orphans: 0,
         kubernetes: "v1.35.0",
         adjust: |node| "v1.14.0".clone_into(&mut node.talos_version),
-        ..ClusterSetup::new(name)
+        ..ClusterSetup::with_talos_1_14(name)
     };
     Ok((Target::start_in(&kubernetes, &setup).await?, kubernetes))
 }

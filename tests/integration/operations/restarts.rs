@@ -86,7 +86,7 @@ async fn three_crashes_stop_an_automatic_upgrade_and_a_corrected_version_gets_th
         orphans: 0,
         adjust: |node| node.talos_version = OLD.to_owned(),
         kubernetes: "v1.35.0",
-        ..ClusterSetup::new("crashy")
+        ..ClusterSetup::with_talos_1_14("crashy")
     };
     let target = Target::start_as(&setup).await?;
     let upgrade = upgrade_only_the_control_plane(&target).await?;

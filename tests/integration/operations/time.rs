@@ -19,7 +19,7 @@ impl Target {
             orphans: 0,
             kubernetes: "v1.35.0",
             adjust: |node| "v1.14.0".clone_into(&mut node.talos_version),
-            ..ClusterSetup::new(name)
+            ..ClusterSetup::with_talos_1_14(name)
         };
         Self::start_as(&setup).await
     }
@@ -78,7 +78,7 @@ async fn a_plan_judges_the_time_servers_as_the_next_boot_uses_them() -> Result<(
             "v1.13.5".clone_into(&mut node.talos_version);
             node.dhcp_time_server = None;
         },
-        ..ClusterSetup::new("nts")
+        ..ClusterSetup::with_talos_1_14("nts")
     };
     let target = Target::start_as(&setup).await?;
     target.set(json!({"driftPolicy": "warnOnly"})).await?;

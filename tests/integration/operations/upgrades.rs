@@ -20,7 +20,7 @@ async fn start(
         orphans: 0,
         adjust,
         kubernetes: "v1.35.0",
-        ..ClusterSetup::new(name)
+        ..ClusterSetup::with_talos_1_14(name)
     };
     Target::start_as(&setup).await
 }

@@ -382,6 +382,7 @@ impl Cluster {
             (None, Some(file)) => Bundle::parse(
                 &std::fs::read_to_string(file).with_context(|| format!("reading bundle {file}"))?,
             )?,
+            (None, None) if spec.p384 => Bundle::with_os_ca(crate::pki::Algorithm::P384)?,
             (None, None) => Bundle::generate()?,
         };
         Ok(Self { spec, bundle })

@@ -36,6 +36,8 @@ pub struct ClusterSpec {
     pub bundle: Option<String>,
     /// File with the bundle.
     pub bundle_file: Option<String>,
+    /// Whether a generated bundle has P-384 CAs, as with Talos 1.15.
+    pub p384: bool,
     /// URL of the Kubernetes API in the nodes' configuration.
     pub endpoint: Option<String>,
     /// Kubeconfig file of the cluster's Kubernetes API. If it is set, the simulator maintains the Nodes like kubelets.
@@ -194,6 +196,8 @@ pub struct ImageSpec {
     pub extensions: Vec<String>,
     /// Whether it was started with Secure Boot.
     pub secure_boot: bool,
+    /// Whether `SELinux` is enforcing.
+    pub enforces_selinux: bool,
     /// The platform, such as `nocloud`.
     pub platform: String,
     /// The text of the schematic.
@@ -216,6 +220,7 @@ impl Default for ImageSpec {
             schematic: Some(empty.to_owned()),
             extensions: Vec::new(),
             secure_boot: false,
+            enforces_selinux: false,
             platform: "metal".to_owned(),
             definition: "customization: {}\n".to_owned(),
             factory: "https://factory.talos.dev/".to_owned(),

@@ -1,6 +1,7 @@
 //! Warns about installer images that are no longer published.
 
 use crate::rules::versions::Minor;
+use ichor_core::common::version::Feature;
 use ichor_core::common::warning::{Warning, WarningKind};
 use ichor_core::config::image::Upgrade;
 use ichor_core::operations::preflight::overlay_change;
@@ -9,7 +10,6 @@ use ichor_crds::{TalosClusterSpec, TalosMachine};
 /// Talos's generic installer up to v1.13. From v1.14 on, only the image factory publishes installers (siderolabs/talos,
 /// issue 13138 and pull request 13353).
 const RETIRED: &str = "ghcr.io/siderolabs/installer";
-const RETIRED_SINCE: Minor = Minor::new(1, 14);
 
 /// Warns if no registry has `image` for Talos `version`. Images with a digest are assumed to exist. The remedy names no other image, which
 /// would be a request to drop what the machines run [keep-what-runs].
@@ -25,8 +25,9 @@ pub(crate) fn unpublished_image_warning(
     }
     let wanted = [Some(version), tagged].into_iter().flatten();
     let newest = wanted.filter_map(Minor::of).max()?;
-    (newest >= RETIRED_SINCE).then(|| {
-        let text = format!("{RETIRED} is not published for Talos {RETIRED_SINCE} and later; remove it, so that each machine gets its own image from the Image Factory");
+    let since = Feature::OnlyFactoryInstallers.since();
+    (newest >= since.minor).then(|| {
+        let text = format!("{RETIRED} is not published for Talos {since} and later; remove it, so that each machine gets its own image from the Image Factory");
         Warning::at(path, WarningKind::Mistake, text)
     })
 }

@@ -1,7 +1,7 @@
 //! Determines the versions of Talos and Kubernetes that run in a cluster, for the rules about
 //! upgrades.
 
-pub(crate) use ichor_core::common::version::{Minor, NEWEST_CONTRACT, OLDEST_TALOS};
+pub(crate) use ichor_core::common::version::{Minor, NEWEST_TALOS, OLDEST_TALOS};
 
 use crate::rules::machine_state::{is_in_maintenance, runs_configuration};
 use ichor_core::Parsed;

@@ -10,13 +10,10 @@ use super::find::is_replaced_by;
 use crate::MachineExt as _;
 use crate::cluster::quorum::majority;
 use crate::common::text::{listed, namespace_flag};
-use crate::common::version::Minor;
+use crate::common::version::Feature;
 use crate::talos::address::addresses;
 use ichor_crds::{DeadMember, DeadMembers, TalosCluster, TalosMachine};
 use kube::ResourceExt as _;
-
-/// The release from which Talos takes over a learner at its own address that has never started.
-const TAKEOVER_RELEASE: Minor = Minor::new(1, 14);
 
 /// Why a control plane does not join etcd.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,7 +39,10 @@ pub fn obstacle_to(
     let has_its_address = |member: &DeadMember| {
         addresses(machine).any(|address| Some(address.ip()) == member.address)
     };
-    if machine.talos_version().and_then(Minor::of) >= Some(TAKEOVER_RELEASE) {
+    if machine
+        .talos_version()
+        .is_some_and(|version| Feature::LearnerTakeover.is_in(version))
+    {
         remaining
             .members
             .retain(|member| !(has_never_started(member) && has_its_address(member)));

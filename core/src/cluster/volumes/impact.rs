@@ -99,6 +99,7 @@ impl Impact {
             );
         }
         impact.lost.extend_from_slice(&impact.uncertain);
+        impact.lost.extend_from_slice(&wipe.guest_disks);
         for list in [
             &mut impact.lost,
             &mut impact.uncertain,

@@ -18,6 +18,7 @@ pub use impact::{Impact, UNKNOWN};
 
 use super::nodes::KubernetesNode;
 use crate::MachineExt as _;
+use crate::talos::hosted;
 use crate::talos::membership::node_of;
 use ichor_crds::TalosMachine;
 use objects::{CephDaemon, LonghornNode, LonghornVolume, Replica, Setting};
@@ -34,6 +35,8 @@ pub struct Wipe {
     /// For each wiped Node whose machine was read, the volumes in `/var/mnt` that survive the wipe.
     /// On a Node without an entry, all volumes in `/var/mnt` count as kept.
     pub kept_mounts: BTreeMap<String, Vec<String>>,
+    /// The disks of virtual machines that the wipe destroys.
+    pub guest_disks: Vec<String>,
     /// What becomes of the machines.
     pub fate: Fate,
 }
@@ -55,8 +58,8 @@ impl Wipe {
     pub fn of(node: &str, fate: Fate) -> Self {
         Self {
             nodes: [node.to_owned()].into(),
-            kept_mounts: BTreeMap::new(),
             fate,
+            ..Self::default()
         }
     }
 
@@ -68,12 +71,14 @@ impl Wipe {
             let is_spared = status.is_some_and(|status| status.has_etcd_partition == Some(true));
             machine.is_approved() && machine.is_control_plane() && !is_spared
         };
+        let wiped: Vec<&TalosMachine> = machines.into_iter().filter(is_wiped).collect();
+        let hosted = wiped.iter().filter_map(|machine| hosted::of(machine));
         Self {
-            nodes: machines
-                .into_iter()
-                .filter(is_wiped)
-                .filter_map(node_of)
+            nodes: wiped
+                .iter()
+                .filter_map(|machine| node_of(machine))
                 .collect(),
+            guest_disks: hosted.flat_map(|it| it.lost_in_wipe.clone()).collect(),
             kept_mounts: BTreeMap::new(),
             fate: Fate::Abrupt,
         }

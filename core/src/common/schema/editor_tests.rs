@@ -1,8 +1,9 @@
-//! Generates the JSON schemas for editors, from the schemas that `ichor config validate` uses.
+//! Generates the schemas that `ichor config validate` uses, and from them the JSON schemas for editors.
 
 use super::Schemas;
-use ichor_crds::{GROUP, VERSION};
+use ichor_crds::{GROUP, VERSION, all_crds};
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use std::path::Path;
 
 /// A CRD drops unknown fields, and JSON Schema allows them unless it is told otherwise.
@@ -24,10 +25,43 @@ fn close(schema: &mut Value) {
     }
 }
 
+fn remove_descriptions(schema: &mut Value) {
+    if let Some(keywords) = schema.as_object_mut() {
+        keywords.retain(|name, value| name != "description" || !value.is_string());
+        keywords.values_mut().for_each(remove_descriptions);
+    }
+}
+
+fn assert_is_current(file: &Path, mut schema: Value) {
+    schema.sort_all_objects();
+    let text = format!("{schema:#}\n");
+    if std::env::var_os("ICHOR_GENERATE").is_some() {
+        std::fs::write(file, &text).expect("a writable file");
+    }
+    let is_current = std::fs::read_to_string(file).is_ok_and(|stored| stored == text);
+    assert!(
+        is_current,
+        "{} is not current: run `make generate`",
+        file.display()
+    );
+}
+
 #[test]
 fn the_committed_schemas_are_current() {
+    let derived = all_crds().into_iter().map(|(_, crd)| {
+        let schema = json!(crd.spec.versions)[0]["schema"]["openAPIV3Schema"].take();
+        (crd.spec.names.kind, schema)
+    });
+    let derived: BTreeMap<String, Value> = derived.collect();
+    let mut short = json!(derived);
+    remove_descriptions(&mut short);
+    assert_is_current(
+        &Path::new(env!("CARGO_MANIFEST_DIR")).join("src/common/schema/generated.json"),
+        short,
+    );
+
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../manifests/schemas");
-    for (kind, mut schema) in Schemas::of_all_kinds().by_kind {
+    for (kind, mut schema) in Schemas::of(derived).by_kind {
         close(&mut schema);
         schema["$schema"] = json!("http://json-schema.org/draft-07/schema#");
         schema["title"] = json!(kind);
@@ -35,16 +69,7 @@ fn the_committed_schemas_are_current() {
         schema["properties"]["apiVersion"] = json!({"const": format!("{GROUP}/{VERSION}")});
         schema["properties"]["kind"] = json!({"const": kind});
         schema["properties"]["status"] = json!({"description": "Ichor writes the status."});
-        schema.sort_all_objects();
-        let text = format!("{schema:#}\n");
         let file = folder.join(format!("{}_{VERSION}.json", kind.to_lowercase()));
-        if std::env::var_os("ICHOR_GENERATE").is_some() {
-            std::fs::write(&file, &text).expect("a writable file");
-        }
-        let is_current = std::fs::read_to_string(&file).is_ok_and(|stored| stored == text);
-        assert!(
-            is_current,
-            "the schema of {kind} is not current: run `make generate`"
-        );
+        assert_is_current(&file, schema);
     }
 }

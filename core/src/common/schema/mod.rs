@@ -8,7 +8,7 @@ mod tests;
 
 use crate::common::expression::with_stack;
 use ichor_crds::text::quoted;
-use ichor_crds::{crd_of, is_object_name, kind_names};
+use ichor_crds::{is_object_name, kind_names};
 use ichor_machineconfig::{is_label_key, is_label_value};
 use rules::Rules;
 use serde_json::{Map, Value, json};
@@ -51,35 +51,30 @@ impl Mistake {
 }
 
 /// The schemas of Ichor's kinds.
-#[derive(Default)]
 pub struct Schemas {
-    /// The schemas that have been loaded so far. Each is loaded on first use.
     by_kind: BTreeMap<String, Value>,
     rules: Rules,
 }
 
+impl Default for Schemas {
+    fn default() -> Self {
+        // Deriving a CRD takes longer than the rest of a short command, so `make generate` stores the
+        // schemas. A test proves that they are current.
+        Self::of(serde_json::from_str(include_str!("generated.json")).unwrap_or_default())
+    }
+}
+
 impl Schemas {
-    /// Loads the schema of a kind, unless it is already loaded or the kind is unknown.
-    fn load(&mut self, kind: &str) {
-        if !self.by_kind.contains_key(kind)
-            && let Some(crd) = crd_of(kind)
-        {
-            let mut schema = json!(crd.spec.versions)[0]["schema"]["openAPIV3Schema"].take();
+    /// Completes the schemas of the CRDs with the fields that every object has.
+    fn of(mut by_kind: BTreeMap<String, Value>) -> Self {
+        for schema in by_kind.values_mut() {
             let fields = &mut schema["properties"];
             fields["apiVersion"] = json!({});
             fields["kind"] = json!({});
             fields["metadata"] = metadata_schema();
-            self.by_kind.insert(kind.to_owned(), schema);
         }
-    }
-
-    #[cfg(test)]
-    fn of_all_kinds() -> Self {
-        let mut schemas = Self::default();
-        for (kind, _) in kind_names() {
-            schemas.load(kind);
-        }
-        schemas
+        let rules = Rules::default();
+        Self { by_kind, rules }
     }
 
     /// Returns the mistakes in one of Ichor's objects.
@@ -88,7 +83,6 @@ impl Schemas {
     /// unknown fields and null fields.
     pub fn check(&mut self, object: &mut Value) -> Vec<Mistake> {
         let kind = object["kind"].as_str().unwrap_or_default();
-        self.load(kind);
         let Some(schema) = self.by_kind.get(kind) else {
             let mut known: Vec<&str> = kind_names().map(|(name, _)| name).collect();
             known.sort_unstable();
@@ -114,7 +108,6 @@ impl Schemas {
     /// [`Self::check`] finds all other mistakes.
     pub fn check_update(&mut self, old: &Value, new: &Value) -> Vec<Mistake> {
         let kind = new["kind"].as_str().unwrap_or_default();
-        self.load(kind);
         let schema = self.by_kind.get(kind);
         let rules = &mut self.rules;
         let found =

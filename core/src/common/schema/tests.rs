@@ -135,7 +135,7 @@ fn the_crds_use_no_other_keywords() {
             }
         }
     }
-    for schema in Schemas::of_all_kinds().by_kind.values() {
+    for schema in Schemas::default().by_kind.values() {
         visit(&schema["properties"]["spec"]);
     }
 }

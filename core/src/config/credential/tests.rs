@@ -125,3 +125,43 @@ fn every_free_text_of_an_object_is_searched() {
         assert_eq!(found.map(|(path, _)| path), want);
     }
 }
+
+#[test]
+#[rustfmt::skip]
+fn what_talos_redacts_is_a_credential_whatever_it_contains() {
+    let provider = |content| format!("{{kind: KubeCredentialProviderConfig, configFiles: [{{name: token, content: '{content}'}}]}}");
+    let guest = |data| format!("{{kind: VirtualMachineConfig, guest: {{cloudInit: {{userData: \"{data}\"}}}}}}");
+    let files = |secret| format!("{{kind: InlineDataVolumeConfig, secret: {secret}, files: {{a: {{contents: hunter2}}}}}}");
+    for (text, want) in [
+        (provider("hunter2"), "in content"),
+        (provider("${TOKEN}"), ""),
+        (guest("chpasswd:\\n  list: root:hunter2"), "in userData"),
+        (guest("hostname: ${NAME}\\nruncmd: [login hunter2]"), "in userData"),
+        (files(true), "in files"),
+        (files(false), ""),
+        (files(false) + "\n---\n{kind: InlineDataVolumeConfig, secret: true}", "in files"),
+        (files(true).replace("hunter2", "'${TOKEN}', mode: 0o600"), ""),
+    ] {
+        check(&text, want);
+    }
+}
+
+#[test]
+fn files_that_another_patch_may_mark_as_secret_are_not_copied() {
+    for (fields, want) in [
+        ("files: {a: {contents: hunter2}}", true),
+        ("files: {a: {contents: hunter2}}, secret: false", false),
+        ("name: a", false),
+    ] {
+        let text = format!("{{kind: InlineDataVolumeConfig, {fields}}}");
+        assert_eq!(Credential::may_be_in(&text), want, "{fields}");
+        check(&text, "");
+    }
+}
+
+/// Fails after `make generate` with a newer library, until each new fact has its row.
+#[test]
+fn every_fact_of_talos_is_judged() {
+    let unjudged = ichor_machineconfig::unjudged(|text| Credential::first_in(text).is_some());
+    assert!(unjudged.is_empty(), "\n{}", unjudged.join("\n"));
+}

@@ -315,30 +315,25 @@ impl<'a> Fleet<'a> {
         &self,
         machine: &TalosMachine,
     ) -> Option<Result<(Config, Vec<Skipped>), RenderError>> {
-        self.render_converted(machine, |_| None)
-    }
-
-    /// Like [`Self::render`], but passes each patch through `convert` first. A patch for which
-    /// `convert` returns `None` is used unchanged.
-    fn render_converted(
-        &self,
-        machine: &TalosMachine,
-        convert: fn(&Patch) -> Option<Patch>,
-    ) -> Option<Result<(Config, Vec<Skipped>), RenderError>> {
         let bytes: usize = self
             .patches_of(machine)
             .map(|entry| entry.text().len())
             .sum();
         self.spend_budget(BASE_RENDER_COST + bytes)?;
-        let converted: Vec<_> = self
-            .parsed_patches_of(machine)
-            .map(|(entry, patch)| (entry, convert(&patch).map_or(patch, Cow::Owned)))
-            .collect();
-        let patches = converted.iter().map(|(entry, patch)| entry.ranked(patch));
+        let parsed: Vec<_> = self.parsed_patches_of(machine).collect();
+        let patches = parsed.iter().map(|(entry, patch)| entry.ranked(patch));
+        Some(self.render_with(machine, &patches.collect::<Vec<_>>()))
+    }
+
+    fn render_with(
+        &self,
+        machine: &TalosMachine,
+        patches: &[RankedPatch<'_>],
+    ) -> Result<(Config, Vec<Skipped>), RenderError> {
         let volumes = self
             .storages_of(machine)
             .flat_map(|storage| &storage.spec.volumes);
-        Some(render_noting(&Input {
+        render_noting(&Input {
             cluster: self.cluster,
             machine: &machine.spec,
             secrets: &Secrets::placeholders("unknown"),
@@ -347,8 +342,8 @@ impl<'a> Fleet<'a> {
                 config: None,
             },
             volumes: &volumes.collect::<Vec<_>>(),
-            patches: &patches.collect::<Vec<_>>(),
-        }))
+            patches,
+        })
     }
 
     /// Returns the settings of a machine for which Ichor merges its patches differently than Talos.
@@ -359,7 +354,8 @@ impl<'a> Fleet<'a> {
             .map(|(entry, patch)| entry.ranked(patch))
             .collect();
         let contract = contract_of(&self.cluster.spec);
-        merge_conflicts(contract, machine.is_control_plane(), &patches)
+        let unpatched = || Some(self.render_with(machine, &[]).ok()?.0);
+        merge_conflicts(contract, unpatched, &patches)
     }
 
     /// Returns the patches of a machine as its role gets them, without those that cannot be parsed.

@@ -110,7 +110,7 @@ fn the_recipe_of_an_export_uses_no_patch_that_talosctl_applies_in_another_way() 
     for (contract, text, disk, uses_patch) in [
         ("v1.13", sysctl, "/dev/sda", true),
         ("v1.14", sysctl, "", true),
-        ("v1.14", installer, "", false),
+        ("v1.14", installer, "", true),
         ("v1.14", oidc, "", false),
     ] {
         let mut objects = objects(&machines()[0], &[patch("p", &Value::Null, text)]);

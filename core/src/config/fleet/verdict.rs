@@ -3,19 +3,19 @@
 
 use super::{Fleet, LazyPatch, claims};
 use crate::MachineExt as _;
+use crate::common::version::Feature;
 use crate::common::version::Minor;
 use crate::common::warning::{Warning, WarningKind};
+use crate::config::contract::{WITHOUT_ANONYMOUS, anonymous_refusal, drops_anonymous};
 use crate::config::harmful::{self, Variables};
-use crate::config::lookup::find;
 use crate::config::patch_text::{
     allowed_by, concealed, contract_of, is_unread, typo_warning, with_file_sources,
 };
 use crate::config::skew;
 use ichor_crds::TalosMachine;
 use ichor_crds::text::bounded;
-use ichor_machineconfig::{
-    Concealed, Config, MergedField, Patch, Skipped, Weight, findings, findings_allowing,
-};
+use ichor_machineconfig::talos::features::Since;
+use ichor_machineconfig::{Concealed, Config, Skipped, Weight, findings, findings_allowing};
 use std::collections::HashSet;
 
 /// Maximum number of messages in each list of a [`Verdict`].
@@ -118,18 +118,6 @@ fn push_unique<T: PartialEq>(all: &mut Vec<T>, problem: T) {
     }
 }
 
-/// Returns a warning if a change drops `configuration.anonymous` from the API server's
-/// authentication configuration. That field limits the paths that anonymous requests may use.
-fn anonymous_access_warning(before: &Config, after: &Config) -> Option<String> {
-    let has = |config, pointer| find(config, "KubeAuthenticationConfig", pointer).is_some();
-    let is_lost = has(before, "/configuration/anonymous")
-        && has(after, "/configuration")
-        && !has(after, "/configuration/anonymous");
-    is_lost.then(|| {
-        "KubeAuthenticationConfig: without configuration.anonymous, the API server allows anonymous requests on every path; add anonymous to the patch, with its conditions".to_owned()
-    })
-}
-
 impl Fleet<'_> {
     /// Judges the change of one machine's configuration from `before` to `after`. A new finding
     /// refuses the change if its weight is at least `refusal_weight`, and is a warning otherwise.
@@ -174,14 +162,10 @@ impl Fleet<'_> {
                 verdict.add_problem(text, is_preexisting, finding.weight >= refusal_weight);
             }
         }
-        let merged = self.merge_warnings(machine, before, after).into_iter();
-        for text in anonymous_access_warning(before, after)
-            .into_iter()
-            .chain(merged)
-        {
+        if drops_anonymous(before, after) {
             push_unique(
                 &mut verdict.warnings,
-                Warning::new(WarningKind::Lasting, concealed.message(&text)),
+                Warning::new(WarningKind::Lasting, WITHOUT_ANONYMOUS),
             );
         }
         for patch in self.patches_of(machine) {
@@ -251,54 +235,43 @@ impl Fleet<'_> {
         harms
     }
 
-    /// Returns a refusal for each conflict between patches that the change from the fleet `old`
+    /// Judges each conflict between patches that the change from the fleet `old`
     /// adds to a machine [patch-like-talos]. The rendered configurations cannot show this, because
     /// an ignored zero changes nothing in them.
     pub fn added_merge_conflicts(
         &self,
         old: &Fleet<'_>,
         [old_machine, machine]: [&TalosMachine; 2],
-    ) -> Vec<String> {
-        let conflicts = self.merge_conflicts(machine);
-        if conflicts.is_empty() {
-            return Vec::new();
+    ) -> Verdict {
+        let mut verdict = Verdict::default();
+        let mut conflicts = self.merge_conflicts(machine);
+        if !conflicts.is_empty() {
+            let preexisting = old.merge_conflicts(old_machine);
+            conflicts.retain(|conflict| !conflict.is_among(&preexisting));
         }
-        let preexisting = old.merge_conflicts(old_machine);
-        conflicts
-            .iter()
-            .filter(|conflict| !conflict.is_among(&preexisting))
-            .map(ToString::to_string)
-            .collect()
+        for conflict in conflicts {
+            if conflict.is_refused() {
+                verdict.refuse(conflict.to_string());
+            } else {
+                let warning = Warning::new(WarningKind::Lasting, conflict.to_string());
+                push_unique(&mut verdict.warnings, warning);
+            }
+        }
+        verdict
     }
 
-    /// Returns a warning for each changed field that Ichor merges with its earlier value, where
-    /// Talos's own patcher would give another result [patch-like-talos].
-    fn merge_warnings(
-        &self,
-        machine: &TalosMachine,
-        before: &Config,
-        after: &Config,
-    ) -> Vec<String> {
-        let mut changed = after.merged_fields();
-        let earlier = before.merged_fields();
-        changed.retain(|field| !earlier.contains(field));
-        if changed.is_empty() {
-            return Vec::new();
-        }
-        let Some(Ok((as_talos_patches, _))) = self.render_converted(machine, Patch::replacing)
-        else {
-            return Vec::new();
+    /// Returns a refusal if the change of the contract from the fleet `old` drops the limit on the
+    /// anonymous requests of a control plane.
+    pub fn contract_refusal(&self, old: &Self) -> Option<String> {
+        let mut machines = self.control_planes();
+        let drops = |machine| match (old.render(machine), self.render(machine)) {
+            (Some(Ok((before, _))), Some(Ok((after, _)))) => drops_anonymous(&before, &after),
+            // The controller checks each machine again.
+            _ => false,
         };
-        let replaced = as_talos_patches.merged_fields();
-        changed.retain(|field| !replaced.contains(field));
-        let describe = |field: MergedField<'_>| {
-            format!(
-                "{}: Ichor merges {name} with its earlier value, where Talos replaces it. For the same result, write the whole value, and put a document with {name}: {{$patch: delete}} before it",
-                bounded(&field.document, 64),
-                name = field.name
-            )
-        };
-        changed.into_iter().map(describe).collect()
+        machines
+            .any(drops)
+            .then(|| anonymous_refusal(contract_of(&self.cluster.spec)))
     }
 
     /// Returns a warning for each added setting that the machine's Talos version does not know. One
@@ -310,22 +283,22 @@ impl Fleet<'_> {
         after: &Config,
     ) -> Vec<String> {
         let spec = &self.cluster.spec;
-        let Some(runs) = Minor::of(machine.talos_version().unwrap_or(&spec.talos_version)) else {
-            return Vec::new();
-        };
+        let runs = machine.talos_version().unwrap_or(&spec.talos_version);
         // Settings up to the version contract count as supported, because another rule reports a
         // contract that is too new for the machine.
-        let newest_supported = Some(runs).max(Minor::of(&format!("{}.0", contract_of(spec))));
+        let contract = format!("{}.0", contract_of(spec));
         let mut added = after.newer_settings();
-        added.retain(|(since, _)| Minor::of(&format!("v1.{since}.0")) > newest_supported);
+        added.retain(|(since, _)| {
+            since.is_reached_by(runs) == Some(false) && since.is_reached_by(&contract) != Some(true)
+        });
         if !added.is_empty() {
             let earlier = before.newer_settings();
             added.retain(|setting| !earlier.contains(setting));
         }
-        let describe = |(since, path): (usize, String)| {
+        let describe = |(since, path): (Since, String)| {
             let path = bounded(&path, 128);
             format!(
-                "{path} requires Talos v1.{since}, so machines with {runs} reject the configuration; upgrade Talos first"
+                "{path} requires Talos {since}, so machines with {runs} reject the configuration; upgrade Talos first"
             )
         };
         added.into_iter().map(describe).collect()
@@ -346,7 +319,7 @@ impl Fleet<'_> {
             .filter_map(|machine| Minor::of(machine.talos_version()?))
             .min()
             .or(Minor::of(&self.cluster.spec.talos_version))?;
-        (is_on(after) && !is_on(before) && oldest < Minor::new(1, 15)).then(|| {
+        (is_on(after) && !is_on(before) && !Feature::TrustdKeyUsage.is_in_release(oldest)).then(|| {
             format!(
                 "machine.features.trustdCheckExtKeyUsage locks workers out while a control plane runs Talos {oldest}; upgrade all control planes to v1.15 first"
             )
@@ -418,9 +391,7 @@ impl Fleet<'_> {
                 // The work budget is used up.
                 break;
             };
-            for text in self.added_merge_conflicts(old, [old_machine, machine]) {
-                verdict.refuse(text);
-            }
+            verdict.merge(self.added_merge_conflicts(old, [old_machine, machine]));
             match (old_render, new_render) {
                 (Ok((before, skipped_before)), Ok((after, mut skipped))) => {
                     verdict.merge(self.judge(machine, &before, &after, refusal_weight));

@@ -8,11 +8,9 @@ use super::installer::{
 };
 use super::schematic::{EMPTY_SCHEMATIC, Schematic};
 use super::source::{Registration, Source};
+use crate::common::version::Feature;
 use crate::common::version::{Minor, is_older, too_old};
 use ichor_crds::{BootImage, Hardware, TalosClusterSpec};
-
-/// From this release on, Talos may not install itself unless the configuration names an installer.
-const FIRST_WITHOUT_DEFAULT_INSTALLER: Minor = Minor::new(1, 14);
 
 /// Returns the installer for a machine in maintenance mode, or `None` if the machine needs none.
 /// The error says why no installer can be chosen.
@@ -175,8 +173,7 @@ fn installer_for_booted_image(
     } else {
         cluster.talos_version.as_str()
     };
-    let has_default =
-        Minor::of(version).is_some_and(|release| release < FIRST_WITHOUT_DEFAULT_INSTALLER);
+    let has_default = Feature::OnlyFactoryInstallers.is_missing_in(version);
     let is_stock =
         image.schematic.is_none() && image.secure_boot != Some(true) && image.extensions.is_empty();
     if has_default && is_stock {

@@ -3,6 +3,7 @@
 
 use super::schematic::EMPTY_SCHEMATIC;
 use crate::common::text::listed;
+use crate::common::version::Feature;
 use crate::common::version::Minor;
 use ichor_crds::BootImage;
 
@@ -10,9 +11,6 @@ use ichor_crds::BootImage;
 pub const PUBLIC_FACTORY: &str = "factory.talos.dev";
 /// The platform of an installer whose name has no platform.
 pub(super) const METAL: &str = "metal";
-/// The first release whose installers are built for one platform. Earlier installers keep the
-/// platform of the machine.
-const FIRST_WITH_PLATFORM_INSTALLERS: Minor = Minor::new(1, 10);
 
 /// The name of an installer image, in its parts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -180,7 +178,7 @@ fn is_prerelease(suffix: &str) -> bool {
 }
 
 fn fits_any_platform(version: &str) -> bool {
-    Minor::of(version).is_some_and(|release| release < FIRST_WITH_PLATFORM_INSTALLERS)
+    Feature::PlatformInstallers.is_missing_in(version)
 }
 
 /// Returns the ID of the schematic that a machine runs. An image without a schematic and without

@@ -258,6 +258,20 @@ fn a_schematic_gets_the_platform_and_the_variant_of_the_machine() {
 }
 
 #[test]
+fn the_extensions_of_a_running_schematic_are_checked_at_the_factory_of_the_cluster() {
+    for (runs, configured, is_checked) in [
+        ("iscsi", "F/metal-installer/ISCSI:v1.13.9", true),
+        ("iscsi secret", "F/metal-installer/ISCSI:v1.13.9", false),
+        ("empty", "F/metal-installer/EMPTY:v1.13.9", false),
+        ("stock", STOCK, false),
+    ] {
+        let case = Case::new(runs, "", configured);
+        let checked = case.upgrade(None).schematic_for(case.runs());
+        assert_eq!(checked.is_some(), is_checked, "{runs}");
+    }
+}
+
+#[test]
 fn a_request_ends_when_it_is_reverted_or_carried_out() {
     let mut case = Case::new("board", STOCK, STOCK);
     assert!(case.difference().starts_with("upgrades keep the image"));

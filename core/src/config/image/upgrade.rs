@@ -10,13 +10,11 @@ use super::installer::{
     other_platform, running_schematic, with_schematic,
 };
 use super::schematic::{EMPTY_SCHEMATIC, Schematic};
+use super::source::factory_url;
 use super::source::{Registration, Source};
 use crate::common::text::listed;
-use crate::common::version::Minor;
+use crate::common::version::Feature;
 use ichor_crds::{BootImage, TalosClusterSpec, TalosMachine};
-
-/// The first Talos release for which no stock installer is published.
-const FIRST_WITHOUT_STOCK_INSTALLER: Minor = Minor::new(1, 14);
 
 /// The Talos upgrade of one machine: the target version, and the inputs for choosing the installer.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,6 +26,8 @@ pub struct Upgrade {
     pub configured: Option<String>,
     /// The image of the operation, or else the image or schematic in the specs.
     source: Option<Source>,
+    /// The URL of the cluster's Image Factory.
+    factory: String,
     request: Request,
     /// The installer from which Ichor has installed the version that the machine runs.
     installed: Option<String>,
@@ -96,6 +96,7 @@ impl Upgrade {
             version: version.to_owned(),
             configured: record.and_then(|record| record.configured.clone()),
             source,
+            factory: factory_url(cluster),
             request,
             installed: installed_from(machine, cluster).map(str::to_owned),
         })
@@ -162,10 +163,24 @@ impl Upgrade {
         (!registration.has_built(running)).then_some(registration)
     }
 
-    /// Returns the schematic in the specs, if the upgrade installs it on a machine that runs the
-    /// image `running`.
-    pub fn schematic_for(&self, running: &BootImage) -> Option<&Registration> {
-        self.schematic_of(&self.choose(running).ok()?.image)
+    /// Returns the schematic that the upgrade installs on a machine that runs the image `running`: the one
+    /// in the specs, or else the running one, if it has extensions from the cluster's Image Factory.
+    pub fn schematic_for(&self, running: &BootImage) -> Option<Registration> {
+        let image = self.choose(running).ok()?.image;
+        if let Some(declared) = self.schematic_of(&image) {
+            return Some(declared.clone());
+        }
+        let (_, host) = self.factory.split_once("://")?;
+        let is_kept = matches!(
+            Installer::parse(&image).origin(),
+            Origin::Factory { registry, schematic, .. } if registry == host && Some(schematic) == running_schematic(running)
+        );
+        let schematic =
+            running_content(running).filter(|it| is_kept && !it.extensions().is_empty())?;
+        Some(Registration {
+            factory: self.factory.clone(),
+            schematic,
+        })
     }
 
     /// Compares an installer with what a machine runs; `None` if only the version may differ.
@@ -421,8 +436,7 @@ impl Upgrade {
         let configured = Installer::parse(self.configured.as_deref()?);
         let is_mirror =
             configured.origin() == Origin::Stock && !configured.name.starts_with("ghcr.io/");
-        let exists =
-            Minor::of(&self.version).is_some_and(|release| release < FIRST_WITHOUT_STOCK_INSTALLER);
+        let exists = Feature::OnlyFactoryInstallers.is_missing_in(&self.version);
         let image = configured.at_version(&self.version).ok()?;
         (is_mirror && exists && self.possible_loss(&image, running).is_none()).then_some(image)
     }

@@ -1,36 +1,36 @@
 //! Maintains `status.settings`, which lists the settings of a machine that Ichor or an older Talos
 //! does not know.
 //!
-//! Ichor leaves unknown settings on the machine [keep-unknown-documents]. A later release that
-//! knows such a setting would see it as a difference, and remove it. The record lets that release
-//! ask for an acceptance first [corrections-wait].
+//! The record lets a later release keep the settings that it has learned: see [`crate::config::kept`].
 
-use crate::config::configuration::Update;
-use crate::earlier::render::TALOS_KNOWN_WITHOUT_RECORD;
+use super::acceptance::accept_command;
+use crate::common::text::listed;
+use crate::config::kept::Kept;
+use crate::config::patch_text::contract_of;
 use crate::machines::facts::{Facts, configures_machines};
-use ichor_crds::SettingsRecord;
+use crate::machines::hold::set_condition;
+use ichor_crds::conditions::SETTINGS_KEPT;
 use ichor_crds::text::bounded;
-use ichor_machineconfig::{Config, Difference, is_in_setting};
+use ichor_crds::{SettingsRecord, TalosMachineStatus};
+use ichor_machineconfig::Config;
 use std::collections::BTreeSet;
 
 /// Maximum number of paths in a list of the status.
 const LISTED_MAX: usize = 64;
 /// Maximum length of a path in the status.
 const PATH_MAX: usize = 256;
+/// Maximum length of a patch in a message.
+const PATCH_MAX: usize = 600;
 
-/// Returns the record for a machine that runs `config` and has no record yet.
+/// Returns the part of the record that follows from the configuration which a machine runs.
 pub fn first_settings_record(config: &Config) -> SettingsRecord {
     let unknown = config.unknown_settings().into_iter();
-    let newer = config.newer_settings();
-    let newest = newer.iter().max();
-    let learned = newer
-        .iter()
-        .filter(|(minor, _)| *minor > TALOS_KNOWN_WITHOUT_RECORD);
+    let newest = config.newer_settings().into_iter().max();
     SettingsRecord {
         unknown: bounded_paths(unknown.map(|setting| setting.path)),
-        formerly_unknown: bounded_paths(learned.map(|(_, path)| path.clone())),
-        minimum_talos: newest.map(|(minor, _)| format!("v1.{minor}")),
-        newest: newest.map(|(_, path)| bounded(path, PATH_MAX)),
+        minimum_talos: newest.as_ref().map(|(since, _)| since.minor.to_string()),
+        newest: newest.map(|(_, path)| bounded(&path, PATH_MAX)),
+        ..SettingsRecord::default()
     }
 }
 
@@ -40,49 +40,74 @@ fn bounded_paths(paths: impl Iterator<Item = String>) -> Vec<String> {
     paths.into_iter().take(LISTED_MAX).collect()
 }
 
-/// Returns the new record of a machine; `None` if its configuration was not read.
-pub(crate) fn updated_record(facts: &Facts) -> Option<SettingsRecord> {
-    let configuration = facts.running()?.configuration.as_ref()?;
-    let mut record = configuration.settings.as_deref()?.clone();
-    if let Some(status) = &facts.machine.status
-        && let Some(stored) = &status.settings
-    {
-        let now_known = stored
-            .unknown
-            .iter()
-            .chain(&stored.formerly_unknown)
-            .filter(|path| !record.unknown.contains(path));
-        record.formerly_unknown = bounded_paths(now_known.cloned());
+/// Updates the record and the condition `SettingsKept`. Both stay as they are if the machine's
+/// configuration was not read.
+pub(crate) fn update_record(status: &mut TalosMachineStatus, facts: &Facts) {
+    let configuration = facts.running().and_then(|seen| seen.configuration.as_ref());
+    let Some(read) = configuration.and_then(|configuration| configuration.settings.as_deref())
+    else {
+        return;
+    };
+    let mut record = read.clone();
+    let stored = status.settings.iter();
+    let now_known: Vec<String> = stored
+        .flat_map(|stored| stored.unknown.iter().chain(&stored.formerly_unknown))
+        .filter(|path| !record.unknown.contains(path))
+        .cloned()
+        .collect();
+    match (&facts.cluster, facts.update(), status.settings.as_deref()) {
+        (Ok(cluster), ..) if !configures_machines(cluster) => {
+            set_condition(status, facts, SETTINGS_KEPT, None);
+        }
+        (Ok(cluster), Some(update), _) => {
+            record.contract = Some(contract_of(&cluster.spec).to_owned());
+            // A patch or an acceptance may be withdrawn before the machine has got its change.
+            let undecided = now_known
+                .into_iter()
+                .filter(|_| !update.differences.is_empty());
+            let kept = update.kept.iter().map(|kept| kept.path.clone());
+            record.formerly_unknown = bounded_paths(kept.chain(undecided));
+            let changes = update.kept.iter().flat_map(|kept| &kept.changes);
+            record.kept = changes.take(LISTED_MAX).cloned().collect();
+            let text = describe(&update.kept, &accept_command(cluster));
+            let value = text.as_deref().map(|text| (true, SETTINGS_KEPT, text));
+            set_condition(status, facts, SETTINGS_KEPT, value);
+        }
+        (_, _, Some(stored)) => {
+            record.formerly_unknown = bounded_paths(now_known.into_iter());
+            record.contract.clone_from(&stored.contract);
+            record.kept.clone_from(&stored.kept);
+        }
+        // Only a comparison shows which settings a release without this record has left alone.
+        (_, _, None) => return,
     }
-    let is_converged = facts
-        .upkeep
-        .iter()
-        .any(|upkeep| upkeep.converged().is_some());
-    let is_only_watched = facts
-        .cluster
-        .as_ref()
-        .is_ok_and(|cluster| !configures_machines(cluster));
-    if is_converged || is_only_watched {
-        record.formerly_unknown.clear();
-    }
-    Some(record)
+    status.settings = Some(Box::new(record));
 }
 
-/// Returns the differences that would remove a setting which Ichor has left on the machine while
-/// it did not know the setting.
-pub(crate) fn formerly_unknown_removals<'a>(
-    facts: &Facts,
-    update: &'a Update,
-) -> Vec<&'a Difference> {
-    let formerly_unknown = updated_record(facts).map_or_default(|record| record.formerly_unknown);
-    update
-        .differences
+/// Says which settings stay as the machine has them, and how to end that.
+fn describe(kept: &[Kept], accept: &str) -> Option<String> {
+    let paths: Vec<String> = kept
         .iter()
-        .filter(|difference| difference.rendered.is_none())
-        .filter(|difference| {
-            formerly_unknown
-                .iter()
-                .any(|setting| is_in_setting(&difference.path, setting))
-        })
-        .collect()
+        .map(|setting| bounded(&setting.path, PATH_MAX))
+        .collect();
+    let patches: Option<Vec<_>> = kept.iter().map(|setting| setting.patch.clone()).collect();
+    let documents = patches.map(|patches| patches.concat());
+    let how = match documents.as_deref() {
+        Some([document]) if document.len() <= PATCH_MAX => format!("add this patch: {document}"),
+        Some(documents) if documents.concat().len() <= PATCH_MAX => {
+            format!(
+                "add a patch with these documents: {}",
+                documents.join(" and ")
+            )
+        }
+        Some(_) | None => {
+            "copy it from the output of talosctl get machineconfig into a patch".to_owned()
+        }
+    };
+    (!kept.is_empty()).then(|| {
+        format!(
+            "this release of Ichor would change {}, so it keeps the machine's value. To follow the objects instead, run {accept}. To keep it for good, {how}",
+            listed(&paths)
+        )
+    })
 }

@@ -7,6 +7,7 @@
 use crate::MachineExt as _;
 use crate::cluster::runs_ichor;
 use crate::config::configuration::Update;
+use crate::config::etcd::{self, EtcdRestart};
 use crate::config::risks::{change, is_of_network_or_api_server};
 use crate::last_change::{Content, has_failed_try, is_trying, try_record, unproven_content};
 use crate::machines::Settings;
@@ -20,6 +21,7 @@ use crate::talos::health::Node;
 use crate::talos::membership::has_joined;
 use ichor_crds::conditions::machine as reason;
 use ichor_crds::{Acceptance, NodeAddress, RiskyChange, TalosMachine};
+use ichor_machineconfig::talos::kinds::{self, Restarts};
 use ichor_machineconfig::{Effect, Part};
 use std::time::Duration;
 
@@ -28,15 +30,11 @@ use std::time::Duration;
 pub(crate) const NOT_CONFIRMED: &str =
     "Ichor could not confirm a change of the network on a new connection in time";
 
-/// Path prefixes of the settings that restart the kubelet, or the containerd that it depends on.
-const KUBELET_PATHS: [&str; 11] = [
+/// The single fields that restart the kubelet, or the containerd that it depends on.
+const KUBELET_FIELDS: [&str; 7] = [
     "machine.baseRuntimeSpecOverrides",
     FILES,
     "machine.kubelet",
-    "CRIBaseRuntimeSpecConfig",
-    "CRICustomizationConfig",
-    "KubeletConfig",
-    "KubeCredentialProviderConfig",
     "KubeNodeConfig: nodeIP",
     "KubeNodeConfig: registerWithFQDN",
     "KubeNodeConfig: skipNodeRegistration",
@@ -45,6 +43,12 @@ const KUBELET_PATHS: [&str; 11] = [
 /// The path of the machine's files. Only containerd's customization file takes effect without a
 /// reboot, and only since Talos 1.14.
 const FILES: &str = "machine.files";
+/// The path of the settings for each registry, of which only the credentials restart containerd.
+const REGISTRIES: &str = "machine.registries.config";
+
+/// The settings that restart containerd only on a Talos that applies them without a reboot.
+const SOMETIMES_LIVE: [&str; 3] = [FILES, REGISTRIES, "RegistryAuthConfig"];
+
 /// Time after which a kubelet that is not ready counts as broken.
 const KUBELET_START: Duration = Duration::from_secs(90);
 
@@ -59,10 +63,17 @@ pub fn tries_kubelet(machine: &TalosMachine) -> bool {
         && changes_kubelet(&unproven_or_nothing(machine))
 }
 
-/// Whether a change could stop the only API server of the cluster in which Ichor runs. Ichor could
-/// not repair that.
+/// Whether the last try of the machine has changed the settings of etcd.
+pub(crate) fn tries_etcd(machine: &TalosMachine) -> bool {
+    let paths = unproven_or_nothing(machine).paths();
+    tries_api_server(machine) && paths.iter().any(|path| etcd::has_setting(path))
+}
+
+/// Whether a change could stop the only API server of the cluster in which Ichor runs, or its etcd. Ichor
+/// could not repair that.
 pub(crate) fn risks_only_api_server(facts: &Facts, update: &Update) -> bool {
-    is_only_control_plane(facts) && !update.risks.api_server.is_empty()
+    let risks_etcd = update.risks.etcd_restart == Some(EtcdRestart::Settings);
+    is_only_control_plane(facts) && (risks_etcd || !update.risks.api_server.is_empty())
 }
 
 /// Whether a change could stop the kubelet of the only control plane of the cluster in which Ichor
@@ -72,11 +83,21 @@ pub(crate) fn risks_only_api_server(facts: &Facts, update: &Update) -> bool {
 /// in part. A kubelet counts as broken only after `KUBELET_START`, because a good one is also not
 /// ready for a while after a boot or a rollback.
 pub(crate) fn risks_only_kubelet(facts: &Facts, update: &Update) -> bool {
-    let has_live_file = update.differences.iter().any(|difference| {
-        difference.path.starts_with(FILES) && difference.effect == Effect::Immediate
-    });
-    let restarts_kubelet =
-        |part: &Part| is_of_kubelet(&part.path) && (has_live_file || !part.path.starts_with(FILES));
+    let is_live = |start: &str| {
+        update.differences.iter().any(|difference| {
+            difference
+                .path
+                .trim_start_matches("document ")
+                .starts_with(start)
+                && difference.effect == Effect::Immediate
+        })
+    };
+    let restarts_kubelet = |part: &Part| {
+        let start = SOMETIMES_LIVE
+            .into_iter()
+            .find(|start| part.path.starts_with(start));
+        is_of_kubelet(&part.path) && start.is_none_or(is_live)
+    };
     if !is_only_control_plane(facts) || !update.parts.iter().any(restarts_kubelet) {
         return false;
     }
@@ -100,7 +121,7 @@ fn unproven_or_nothing(machine: &TalosMachine) -> Content {
 
 /// Whether a part with this path is sent to the only control plane in try mode.
 pub(super) fn is_tried(path: &str) -> bool {
-    is_of_kubelet(path) || is_of_network_or_api_server(path)
+    is_of_kubelet(path) || is_of_network_or_api_server(path) || etcd::has_setting(path)
 }
 
 /// Whether a change restarts the kubelet, or the containerd that it depends on.
@@ -117,11 +138,13 @@ pub(crate) fn has_ready_node(facts: &Facts) -> bool {
 }
 
 fn is_of_kubelet(path: &str) -> bool {
-    KUBELET_PATHS.iter().any(|start| path.starts_with(start))
+    kinds::restarts(path, &[Restarts::Kubelet, Restarts::Containerd])
+        || KUBELET_FIELDS.iter().any(|start| path.starts_with(start))
+        || (path.starts_with(REGISTRIES) && path.contains(".auth"))
 }
 
 /// Whether the machine is the only control plane of the cluster in which Ichor runs.
-pub(super) fn is_only_control_plane(facts: &Facts) -> bool {
+pub(crate) fn is_only_control_plane(facts: &Facts) -> bool {
     // A control plane that is approved but has not joined serves nothing yet, so it does not count.
     let is_only = !facts
         .others

@@ -1,6 +1,7 @@
 //! The facts about a machine that come from other objects, from timers and from extra checks.
 
 use super::{ControllerLog, Evidence, RebootProgress, Servers, Stored};
+use crate::cluster::etcd::Etcd;
 use crate::cluster::roles::{DEFAULT_MAX, Suggestion};
 use crate::config::configuration::Rendered;
 use crate::config::links::Links;
@@ -219,6 +220,8 @@ pub struct ExtraChecks {
     /// When the kubelet has exited since its service was last started, the oldest first. Empty if that
     /// was not read, which leaves a recorded fault in place until its quiet time has passed.
     pub kubelet_exits: Vec<Timestamp>,
+    /// The members of etcd, before a change restarts one of them.
+    pub etcd_members: Fetched<Etcd>,
     /// Evidence of etcd in the cluster, before a Bootstrap.
     pub evidence: Fetched<Evidence>,
 }

@@ -263,13 +263,15 @@ pub struct RunningConfiguration {
     /// What it says about installations. Talos does not change the installer image when it is upgraded.
     pub install: Box<InstallSettings>,
     /// Hash of the cluster's keys in it, if it is that of a control plane.
-    pub keys: Option<String>,
+    pub keys: Option<Box<str>>,
     /// Its unknown and newer settings, as a first record has them. `None` if it cannot be parsed.
     pub settings: Option<Box<ichor_crds::SettingsRecord>>,
     /// Whether `machine.features.rbac` is not true in it.
     pub lacks_rbac: bool,
     /// Whether it declares volumes besides those of Talos.
     pub has_volumes: bool,
+    /// Its virtual machines and Talos containers.
+    pub hosted: Option<Box<ichor_crds::Hosted>>,
     /// Its settings for a control plane. They are on the heap, because the controller remembers this for thousands of workers.
     pub control_plane: Option<Box<ControlPlaneSettings>>,
 }

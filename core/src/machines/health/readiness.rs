@@ -93,7 +93,12 @@ pub(crate) fn set_etcd_leader_condition(
         Etcd::Unhealthy if !seen.health.is_corrupt() => {
             Some((false, health_reason::UNHEALTHY, NO_LEADER))
         }
-        Etcd::Unhealthy | Etcd::NotRead | Etcd::Starting | Etcd::Absent | Etcd::Learner => None,
+        Etcd::Unhealthy
+        | Etcd::NotRead
+        | Etcd::Starting
+        | Etcd::Absent
+        | Etcd::Stopped
+        | Etcd::Learner => None,
     });
     set_condition(status, facts, ETCD_HAS_LEADER, value);
 }

@@ -1,8 +1,9 @@
-//! Reports the declared volumes that do not work. A failed volume blocks no change and no reboot,
-//! because either may be its repair.
+//! Reports the declared volumes that do not work. A failed volume blocks no change, because that may
+//! be its repair. It blocks a reboot only if it has a TPM key [test-tpm-volumes-by-boot].
 
 use crate::HasConditions as _;
 use crate::common::text::{LINE_MAX, listed, shorten};
+use crate::common::version::Feature;
 use crate::machines::change::suspicion::is_own_reading;
 use crate::machines::hold::set_condition;
 use crate::machines::{Facts, Settings};
@@ -12,12 +13,32 @@ use ichor_crds::conditions::{VOLUME_FAILED, volume as reason};
 use std::time::Duration;
 
 /// Whether the volumes must be read. That happens in every reconcile of a machine that has finished
-/// booting, if its configuration declares volumes.
+/// booting, or may wait for a volume in its boot, if its configuration declares volumes.
 pub fn needs_volumes(facts: &Facts) -> bool {
-    has_volumes(facts) == Some(true)
-        && facts
-            .running()
-            .is_some_and(|seen| seen.stage.as_deref() == Some("running"))
+    let is_running = facts
+        .running()
+        .is_some_and(|seen| seen.stage.as_deref() == Some("running"));
+    has_volumes(facts) == Some(true) && (is_running || may_await_volume(facts))
+}
+
+fn may_await_volume(facts: &Facts) -> bool {
+    facts.running().is_some_and(|seen| {
+        seen.stage.as_deref() == Some("booting")
+            && seen
+                .talos_version
+                .as_deref()
+                .is_some_and(|version| Feature::TpmLock.is_in(version))
+    })
+}
+
+/// Names the volumes that keep the machine in its boot.
+pub(crate) fn boot_blocker(facts: &Facts) -> Option<String> {
+    facts
+        .checks
+        .volumes
+        .as_ref()
+        .filter(|_| may_await_volume(facts))?
+        .boot_blocker()
 }
 
 /// Whether some volume is not ready, or the attempt to read the volumes has failed.

@@ -4,8 +4,9 @@
 
 use super::hostnames;
 use crate::config::configuration::{Objects, Rendered, Update};
+use crate::config::contract;
 use crate::config::fleet::Claim;
-use crate::config::{patch_text, repeats};
+use crate::config::repeats;
 use crate::machines::Stored;
 use ichor_crds::TalosConfigPatch;
 use ichor_machineconfig::{Config, Secrets, network};
@@ -57,11 +58,7 @@ where
             .clone()
             .map(|patch| &patch.spec)
             .filter(|spec| spec.cluster_ref.name == cluster);
-        if let Some(why) =
-            patch_text::wait_for_contract_patches(&objects.cluster.spec, specs, current)
-        {
-            return Err(why);
-        }
+        contract::check(objects, specs, current, &update)?;
         if !update.differences.is_empty() {
             self.check_hostname(objects, network::hostname(current))?;
             repeats::check(objects, Some(current), self.secrets)?;

@@ -6,6 +6,7 @@ use crate::MachineExt as _;
 use crate::common::text::namespace_flag;
 use ichor_crds::text::quoted;
 use ichor_crds::{TalosConfigPatch, TalosConfigPatchSpec, TalosMachine, node_name};
+use ichor_machineconfig::Merging;
 use ichor_machineconfig::{Allowed, CONTRACTS, Patch, network, sample};
 use kube::ResourceExt;
 
@@ -24,7 +25,7 @@ pub fn assigned(spec: &TalosConfigPatchSpec) -> Option<String> {
     // Use a sample of the oldest contract. It has a single document, so every form of patch
     // applies.
     let base = sample(CONTRACTS.first()?, true)?;
-    network::hostname(&patch.apply_skipping(base).ok()?).map(str::to_owned)
+    network::hostname(&patch.apply_skipping(base, Merging::TALOSCTL).ok()?).map(str::to_owned)
 }
 
 /// Returns the host name of a machine: from its spec, or from the last of its patches.

@@ -193,6 +193,17 @@ fn a_text_is_kept_until_the_next_one_has_worked() {
 }
 
 #[test]
+fn a_kept_text_is_dropped_once_its_credential_is_recognized() {
+    let mut patch = patch("p", 1);
+    let text = "{kind: KubeCredentialProviderConfig, configFiles: [{name: a, content: mountain}]}";
+    patch.status.get_or_insert_default().last_working_patch = Some(text.to_owned());
+    assert_eq!(
+        report(&patch, Some(&cluster(true)), &[], NOW).last_working_patch,
+        None
+    );
+}
+
+#[test]
 fn no_text_is_kept_for_a_secret_or_without_machines() {
     let kept = |patch: &TalosConfigPatch, seen: &[Seen]| {
         report(patch, Some(&cluster(true)), seen, NOW).last_working_patch

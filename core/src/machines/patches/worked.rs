@@ -21,8 +21,10 @@ pub(super) fn record(
     if !may_work || status.observed_generation != patch.metadata.generation {
         status.has_worked = None;
     }
-    // A text that has moved into a Secret must not stay readable here [never-show-secrets].
-    if patch.spec.secret_ref.is_some() {
+    // A text that has moved into a Secret must not stay readable here [never-show-secrets]. Nor must
+    // one with a credential that an earlier release did not recognize.
+    let kept = status.last_working_patch.as_deref();
+    if patch.spec.secret_ref.is_some() || kept.is_some_and(Credential::may_be_in) {
         status.last_working_patch = None;
     }
     if may_work && status.has_worked.is_none() && works_on_all(patch, seen) {
@@ -56,6 +58,6 @@ fn text_to_keep(patch: &TalosConfigPatch) -> Option<String> {
     let text = &patch.spec.patch;
     let may_keep = patch.spec.secret_ref.is_none()
         && text.len() <= TalosConfigPatchStatus::LAST_WORKING_PATCH_MAX
-        && Credential::first_in(text).is_none();
+        && !Credential::may_be_in(text);
     may_keep.then(|| text.clone())
 }

@@ -8,7 +8,7 @@ use crate::cluster::declares_versions;
 use crate::cluster::roles::Suggestion;
 use crate::common::status::set_progress;
 use crate::common::text::field;
-use crate::common::version::Minor;
+use crate::common::version::Feature;
 use crate::config::image::{self, Upgrade};
 use crate::config::tags::is_unproven_kubelet_tag;
 use crate::earlier::effects::forget_ended_effects;
@@ -76,9 +76,7 @@ pub(super) fn report(facts: &Facts, hold: Option<&Hold>, runs: bool) -> TalosMac
             status.joined_at = Some(Time(facts.now));
         }
         update_image_status(&mut status, facts);
-        if let Some(record) = settings::updated_record(facts) {
-            status.settings = Some(Box::new(record));
-        }
+        settings::update_record(&mut status, facts);
         if let Some(address) = facts.moved_to {
             record_address(&mut status, machine, address);
         }
@@ -255,6 +253,7 @@ fn add_reading(status: &mut TalosMachineStatus, facts: &Facts, runs: bool) {
                 status.has_etcd_partition = None;
             }
             status.keys_hash = None;
+            status.hosted = None;
             status.settings = None;
             status.cluster_settings.clear();
             status.virtual_addresses.clear();
@@ -300,12 +299,12 @@ fn add_configuration(status: &mut TalosMachineStatus, seen: &Running) {
             status.kubernetes_version = Some(version.clone());
         }
     }
-    status.keys_hash.clone_from(&configuration.keys);
+    status.keys_hash = configuration.keys.as_deref().map(str::to_owned);
+    status.hosted.clone_from(&configuration.hosted);
     let is_rbac_optional = seen
         .talos_version
         .as_deref()
-        .and_then(Minor::of)
-        .is_some_and(|minor| minor < Minor::new(1, 12));
+        .is_some_and(|version| Feature::AlwaysChecksRoles.is_missing_in(version));
     status.ignores_roles = (configuration.lacks_rbac && is_rbac_optional).then_some(true);
     let settings = seen.control_plane().cloned().unwrap_or_default();
     status.cluster_settings = settings.cluster_settings;

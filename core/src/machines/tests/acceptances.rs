@@ -609,33 +609,3 @@ fn only_the_revert_of_an_unproven_change_takes_a_resolver_from_core_dns_at_once(
         );
     }
 }
-
-#[test]
-fn a_volume_of_a_newer_talos_needs_its_name_in_the_annotation() {
-    for (fields, name) in [
-        ("volumeType: tmpfs", "UserVolumeConfig.volumeType"),
-        (
-            "volumeType: disk, provisioning: {diskSelector: {match: '!system_disk'}, grow: true}",
-            "UserVolumeConfig.provisioning.grow",
-        ),
-    ] {
-        let mut objects = objects(
-            &joined("worker"),
-            &format!("{{apiVersion: v1alpha1, kind: UserVolumeConfig, name: data, {fields}}}"),
-        );
-        let refusal = objects
-            .render_first(&secrets())
-            .expect_err("a refusal")
-            .to_string();
-        assert!(refusal.contains(name), "{refusal}");
-        objects.patches[0].metadata.annotations =
-            Some([(ichor_crds::ALLOW_UNKNOWN.to_owned(), name.to_owned())].into());
-        assert!(
-            objects
-                .render_first(&secrets())
-                .expect("rendered")
-                .text()
-                .contains("volumeType")
-        );
-    }
-}

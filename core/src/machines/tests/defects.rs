@@ -78,6 +78,20 @@ fn only_a_run_with_the_current_configuration_counts() {
 }
 
 #[test]
+fn a_refused_route_that_is_only_logged_counts_until_its_attempts_stop() {
+    let failure = Event {
+        controller: "network.RouteSpecController",
+        at: now(),
+        is_failure: true,
+    };
+    for (seconds, want) in [(0, 1), (90, 1), (120, 0)] {
+        let events = controllers::attempt(failure, now() + Duration::from_secs(seconds));
+        let failed = controllers::failed(&events, now() - Duration::from_mins(1));
+        assert_eq!(failed.iter().filter(|it| it.is_current).count(), want);
+    }
+}
+
+#[test]
 fn a_start_counts_only_if_a_second_reading_has_no_failure() {
     for (first, second, is_read_twice, has_failed) in [
         ("s0", "s0", false, false),

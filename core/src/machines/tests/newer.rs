@@ -2,7 +2,7 @@
 
 use super::upkeep::{SYSCTL, at_delivery, joined, member, objects, spec, upkeep};
 use super::*;
-use ichor_crds::{ALLOW_UNKNOWN, Acceptance, RiskyChange, SettingsRecord};
+use ichor_crds::{ALLOW_UNKNOWN, Acceptance, RiskyChange};
 use ichor_machineconfig::{Allowed, Config, Patch};
 
 const FIELD: &str = "machine: {kubelet: {future: {pin: 4711}}}";
@@ -21,15 +21,21 @@ fn annotated(machine: &TalosMachine, patch: &str, names: &str) -> Objects {
 
 /// A worker that somebody has given the patch `by_hand`, while the objects have the patch `wanted`.
 fn edited(by_hand: &str, wanted: &str) -> Facts {
+    edited_in(by_hand, wanted, |_| {})
+}
+
+/// Does the same, after an edit of the objects.
+pub(super) fn edited_in(by_hand: &str, wanted: &str, edit: impl Fn(&mut Objects)) -> Facts {
     let mut facts = member(joined("worker"), "", "");
     let plain = objects(&facts.machine, "").render(None, &secrets());
     let patch = Patch::parse_allowing(by_hand, &Allowed::all()).expect("a patch");
     let current = patch.apply(&plain.expect("rendered")).expect("it applies");
-    let wanted = annotated(
+    let mut wanted = annotated(
         &facts.machine,
         wanted,
         "FutureConfig, machine.kubelet.future",
     );
+    edit(&mut wanted);
     let update = wanted.update(&current, &secrets()).expect("rendered");
     upkeep(&mut facts).comparison = Comparison::Update(Box::new(update));
     let configuration = running(&mut facts).configuration.as_mut();
@@ -37,7 +43,7 @@ fn edited(by_hand: &str, wanted: &str) -> Facts {
     facts
 }
 
-fn status(facts: &mut Facts) -> &mut TalosMachineStatus {
+pub(super) fn status(facts: &mut Facts) -> &mut TalosMachineStatus {
     facts.machine.status.get_or_insert_default()
 }
 
@@ -121,37 +127,13 @@ fn a_patch_must_name_each_unknown_setting() {
     }
 }
 
-/// [corrections-wait]
 #[test]
-fn a_setting_that_ichor_has_learned_is_not_removed_unasked() {
-    let kept = |unknown: &[&str]| {
-        Some(Box::new(SettingsRecord {
-            unknown: unknown.iter().map(ToString::to_string).collect(),
-            ..SettingsRecord::default()
-        }))
-    };
-    let name = "document DiskSMARTConfig";
-    for (stored, want) in [
-        (None, vec![name]),
-        (kept(&[name]), vec![name]),
-        (kept(&[]), vec![]),
-    ] {
-        let mut facts = edited(SMART, "");
-        let hash = facts.rendered().expect("rendered").hash().to_owned();
-        status(&mut facts).applied_hash = Some(hash);
-        status(&mut facts).settings = stored;
-        if !want.is_empty() {
-            // The next reconcile sees the record of this one.
-            facts.machine.status = Some(reported(&facts).status);
-        }
-        assert_eq!(awaited(facts), want);
-    }
-    let declared = reported(&edited(SMART, SMART))
-        .status
-        .settings
-        .expect("a record");
-    assert_eq!(declared.formerly_unknown, [""; 0]);
-    assert_eq!(declared.minimum_talos.as_deref(), Some("v1.15"));
+fn the_record_has_the_oldest_talos_that_knows_all_settings() {
+    let record = reported(&edited(SMART, SMART)).status.settings;
+    assert_eq!(
+        record.expect("a record").minimum_talos.as_deref(),
+        Some("v1.15")
+    );
 }
 
 #[test]

@@ -12,6 +12,7 @@ fn read(id: &str, phase: &str, disk: &str) -> Volumes {
             phase,
             failure: None,
             disk,
+            ..VolumeStatus::default()
         }],
         &["sdb".to_owned()],
     )

@@ -17,7 +17,7 @@ use crate::machines::change::send::Mode;
 use crate::machines::change::text::in_patches;
 use crate::machines::change::tries::{
     has_ready_node, risks_only_api_server, risks_only_kubelet, running_hash, runs_tried,
-    tries_api_server, tries_kubelet,
+    tries_api_server, tries_etcd, tries_kubelet,
 };
 use crate::machines::conditions::derive_conditions;
 use crate::machines::health::readiness::{set_health, unhealthy_hold};
@@ -67,7 +67,7 @@ fn reason_and_requirement(record: &TryRecord) -> (&'static str, &'static str) {
     match record.api_server {
         Some(true) => (
             reason::TRYING_API_SERVER,
-            "its API server restarts with them, and Ichor can use it",
+            "its API server works with them, and Ichor can use it",
         ),
         Some(false) => (
             reason::TRYING_KUBELET,
@@ -142,7 +142,7 @@ fn has_new_api_server(facts: &Facts) -> bool {
             ApiServer::Unknown => health.has_answered() && health.node == Node::Ready,
             ApiServer::NotReady | ApiServer::ImageNotPulled | ApiServer::Outdated => false,
         };
-        is_new && health.outage().is_none()
+        is_new && health.outage().is_none() && !health.has_outdated_etcd
     })
 }
 
@@ -190,7 +190,10 @@ pub(in crate::machines) fn confirm<C>(
     let awaits_api_server =
         is_for_api_server && (may_keep_old_pods(facts) || !has_new_api_server(facts));
     let awaits_kubelet = is_for_kubelet && !has_new_kubelet(facts, settings);
-    if has_defect || awaits_api_server || awaits_kubelet {
+    // The old etcd may still be stopping, and the API server outlives it.
+    let awaits_etcd = tries_etcd(&facts.machine)
+        && facts.ages.tried < settings.settle.min(settings.api_try_timeout / 4);
+    if has_defect || awaits_api_server || awaits_kubelet || awaits_etcd {
         return None;
     }
     let machine = &facts.machine;

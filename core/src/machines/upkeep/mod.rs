@@ -7,6 +7,7 @@
 pub(super) mod confirmation;
 mod delay;
 pub(super) mod delivery;
+mod effects;
 pub(crate) mod expected;
 mod node;
 mod order;
@@ -18,12 +19,14 @@ mod staging;
 
 pub use confirmation::ConfirmPlan;
 pub use delay::{report_node_failure, report_operation, report_refusal, report_turn, report_wait};
+pub use effects::adapt_effects;
 pub use node::{may_uncordon, node_settings};
 pub use order::{holds_endpoint, needs_addresses};
 pub use plan::{ApplyPlan, Change};
 pub use rollout::{Intent, Rank, Rollout, Turn};
 pub use rules::{
-    converged, earlier_dry_run, is_held_by_gate, needs_comparison, needs_dry_run, needs_staged,
+    converged, earlier_dry_run, is_held_by_gate, needs_comparison, needs_dry_run,
+    needs_etcd_members, needs_staged,
 };
 pub use staging::{WithdrawalPlan, may_be_in_foreign_try};
 

@@ -9,12 +9,13 @@ use super::staging::{self, WithdrawalPlan};
 use super::{confirmation, delivery};
 use crate::Next;
 use crate::common::time::truncate_to_seconds;
-use crate::config::configuration::{Rendered, Update};
+use crate::config::configuration::{Rendered, Update, VolumeTrial};
 use crate::last_change::{pending_hash, staged_hash};
 use crate::machines::change::reboot::{publish, unpublish};
 use crate::machines::change::record::{record_update, record_withdrawal};
 use crate::machines::change::send::Mode;
 use crate::machines::change::stage::{has_lost_stage, note_stage};
+use crate::machines::change::tries::is_only_control_plane;
 use crate::machines::health::readiness::unhealthy_hold;
 use crate::machines::hold::{Hold, set_ready};
 use crate::machines::status::report::{Report, report};
@@ -51,6 +52,8 @@ pub struct ApplyPlan<C> {
     pub configuration: Rendered,
     /// Whether the machine must use it only after its next boot.
     pub staged: bool,
+    /// The test that new TPM volumes must pass before the configuration is staged.
+    pub volume_trial: Option<Box<VolumeTrial>>,
     /// The time after which Talos reverts it, if it is only tried.
     pub timeout: Option<Duration>,
     /// The status to write before the call. The change may stop this process, and its successor must neither roll the change out to other
@@ -228,6 +231,7 @@ fn apply<C>(
         gives_way: gives_way(facts, update, settings),
         configuration: update.rendered.clone(),
         staged: false,
+        volume_trial: None,
         timeout: None,
         announced: Some(announced),
         turn: Some(turn(facts, update, settings)),
@@ -252,6 +256,7 @@ fn try_out<C>(
         gives_way: gives_way(facts, update, settings),
         configuration: update.rendered.clone(),
         staged: false,
+        volume_trial: None,
         timeout: Some(timeout),
         announced: Some(announced),
         turn: Some(turn(facts, update, settings)),
@@ -278,6 +283,10 @@ fn stage<C>(
         gives_way: false,
         configuration: update.rendered.clone(),
         staged: true,
+        volume_trial: update
+            .volume_trial
+            .clone()
+            .filter(|_| is_only_control_plane(facts)),
         timeout: None,
         announced: Some(announced),
         turn: None,

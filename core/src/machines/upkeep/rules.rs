@@ -22,9 +22,10 @@ use crate::machines::change::verdict::{
 use crate::machines::change::{acceptance, commit, defects, gate, tries};
 use crate::machines::hold::{Hold, Outlook};
 use crate::machines::{
-    Comparison, DryRun, Facts, Outcome, Settings, Stored, Trial, Upkeep, configures_machines,
-    inside, rules,
+    Comparison, DryRun, Facts, Fetched, Outcome, Settings, Stored, Trial, Upkeep,
+    configures_machines, inside, rules,
 };
+use crate::talos::health::Etcd;
 use crate::talos::membership::{is_configured, is_locked_out, is_running, ready};
 use ichor_crds::conditions::machine as reason;
 use ichor_crds::{DriftPolicy, StagePurpose, TalosMachine};
@@ -148,13 +149,14 @@ fn compared<'a>(upkeep: &'a Upkeep, settings: &Settings) -> Result<Option<&'a Up
 type Rule = fn(&Facts, &Upkeep, &Settings) -> Option<Hold>;
 
 /// While one of these rules holds a change, Talos is not asked about it.
-pub(super) const RULES_BEFORE_DRY_RUN: [Rule; 12] = [
+pub(super) const RULES_BEFORE_DRY_RUN: [Rule; 13] = [
     drift_policy,
     paused,
     one_actor,
     |facts, _, _| commit::early_pending_edits_hold(facts),
     |facts, _, settings| commit::pruned_patches_hold(facts, settings),
     talos_version,
+    awaits_upgrade,
     installation,
     acceptance::key_change_hold,
     acceptance::update_hold,
@@ -162,12 +164,13 @@ pub(super) const RULES_BEFORE_DRY_RUN: [Rule; 12] = [
     repair_by_hand,
     undecided_fault,
 ];
-pub(super) const RULES_AFTER_DRY_RUN: [Rule; 5] = [
+pub(super) const RULES_AFTER_DRY_RUN: [Rule; 6] = [
     dry_run,
     unread_boot,
     own_trial,
     operation_beside,
     control_planes,
+    etcd_quorum,
 ];
 
 fn obstacle(rules: &[Rule], facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
@@ -344,6 +347,19 @@ fn talos_version(facts: &Facts, _: &Upkeep, settings: &Settings) -> Option<Hold>
     })
 }
 
+/// `ClusterTransitioning`: a commit may declare a version together with settings that only that version knows. If the
+/// declared version lacks them too, the dry run reports the mistake.
+fn awaits_upgrade(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
+    let release = upkeep.update()?.missing_release?;
+    let declared = &facts.cluster.as_ref().ok()?.spec.talos_version;
+    let text = format!(
+        "the new settings need Talos {release}, so they wait for the upgrade to {declared}, and so do all later edits. \
+         If that upgrade is held for a repair, take these settings out until the machine has it"
+    );
+    let hold = Hold::time(reason::CLUSTER_TRANSITIONING, text, settings.recheck);
+    (release.is_reached_by(declared) == Some(true)).then(|| hold.with_outlook(Outlook::Lasts))
+}
+
 /// `InstallTimeOnlyChange`: "needs reset and reinstall" (record 0060).
 fn installation(_: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
     let update = upkeep.update()?;
@@ -495,6 +511,38 @@ fn control_planes(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option
     let text = format!("control plane {} must be running first", stopped.label());
     let hold = Hold::time(reason::CLUSTER_TRANSITIONING, text, settings.recheck);
     Some(hold)
+}
+
+/// Whether the members of etcd must be read, because a change is about to restart this one. A member that has stayed
+/// down gets any edit, which may be its repair [restart-etcd-with-quorum].
+pub fn needs_etcd_members(facts: &Facts, settings: &Settings) -> bool {
+    let restarts = facts.upkeep.iter().any(|upkeep| {
+        upkeep.dry_run.is_some()
+            && upkeep.effect() == Effect::Immediate
+            && upkeep
+                .update()
+                .is_some_and(|update| update.risks.etcd_restart.is_some())
+    });
+    let has_stayed_down = facts.ages.unhealthy >= settings.settle
+        && facts
+            .running()
+            .is_some_and(|seen| seen.health.etcd != Etcd::Member);
+    restarts && !has_stayed_down && !facts.requests.restore_awaits_endpoint
+}
+
+/// `ClusterTransitioning`: Talos restarts etcd without asking the other members, so Ichor makes the check of a reboot.
+fn etcd_quorum(facts: &Facts, _: &Upkeep, settings: &Settings) -> Option<Hold> {
+    let why = match &facts.checks.etcd_members {
+        Fetched::NotNeeded => return None,
+        Fetched::Failed => "the members of etcd cannot be read".to_owned(),
+        Fetched::Found(etcd) => etcd.forbids_reboot(facts.machine.metadata.namespace.as_deref())?,
+    };
+    let text = format!("the change restarts etcd, so it waits: {why}");
+    Some(Hold::time(
+        reason::CLUSTER_TRANSITIONING,
+        shorten(&text, LINE_MAX),
+        settings.recheck,
+    ))
 }
 
 /// For a control plane, returns another control plane that is not running.

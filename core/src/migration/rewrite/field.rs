@@ -1,4 +1,4 @@
-//! Translates one deprecated field of a patch into lines in the format of contract v1.14, according
+//! Translates one deprecated field of a patch into lines in the format of a newer contract, according
 //! to the [`Fate`] of the field.
 //!
 //! If the value has to be written differently, the old field is kept as a `# was …` comment.
@@ -8,12 +8,12 @@ use crate::migration::effective::disk_match;
 use crate::migration::outline::{Block, Entry, comments_in};
 use crate::migration::table::{
     ADMISSION, API_SERVER, AUTHORIZER, CLUSTER, CONTROL_PLANE, DISCOVERY, DNS, FLANNEL, Fate,
-    HOSTNAME, INSTALL, NODE, POD_SECURITY, RESOLVER, default_value, implied_refusal,
+    HOSTNAME, INSTALL, NODE, POD_SECURITY, RESOLVER, SECCOMP, default_value, implied_refusal,
 };
 use ichor_machineconfig::DENIED_API_SERVER_ARGUMENTS;
 use serde_json::Value;
 
-const NO_SUCCESSOR: &str = "has no successor in contract v1.14";
+const NO_SUCCESSOR: &str = "has no successor in the new contract";
 const UNREADABLE: &str =
     "becomes another form, so it cannot be a variable, an alias or a deletion; write its value";
 
@@ -193,7 +193,7 @@ fn move_install_disk(value: &Value, was_comment: &str) -> Result<Piece, String> 
     })
 }
 
-/// Turns the admission plugins or the authorizers into documents.
+/// Turns the admission plugins, the authorizers or the seccomp profiles into documents.
 fn list_to_documents(kind: &str, entry: &Entry, was_comment: &str) -> Result<Vec<Piece>, String> {
     let list = entry.children().ok_or(UNREADABLE)?;
     if list.get("$patch").is_some() && kind == ADMISSION {
@@ -222,6 +222,8 @@ fn list_to_documents(kind: &str, entry: &Entry, was_comment: &str) -> Result<Vec
             text.push_str(&comments_in(&field.above));
             if field.key.as_deref() == Some("name") {
                 text.push_str(&comments_in(&field.text));
+            } else if kind == SECCOMP && field.key.as_deref() == Some("value") {
+                text.push_str(&field.with_key_replaced("profile:"));
             } else {
                 text.push_str(&field.outdented());
             }

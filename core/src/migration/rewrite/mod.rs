@@ -1,5 +1,5 @@
 //! Moves the deprecated fields of a patch from its main (`v1alpha1`) document into the documents
-//! that replace them in contract v1.14.
+//! that replace them in a newer contract.
 //!
 //! All other text, including comments, stays as it is.
 
@@ -12,7 +12,7 @@ pub(super) use field::SINGLE_DELETIONS;
 use super::outline::{Block, Entry, comments_in, documents, is_blank_or_comment, split_marker};
 use super::saved::Saved;
 use super::table::{
-    self, Fate, HOSTNAME, INSTALL, Part, REMAINING_SECTIONS, RESOLVER, TABLE, kind_and_name,
+    self, Fate, HOSTNAME, INSTALL, Part, REMAINING_SECTIONS, RESOLVER, TABLE, Table, kind_and_name,
 };
 use document::{DocumentTexts, Documents};
 use std::collections::{BTreeMap, BTreeSet};
@@ -81,6 +81,32 @@ pub(super) struct Rewritten {
     pub refusals: Vec<String>,
 }
 
+impl Rewritten {
+    /// Continues with a second rewrite of each text.
+    pub fn then(mut self, mut next: impl FnMut(&str, Usage) -> Self, usage: Usage) -> Self {
+        let usage = if self.is_for_control_planes {
+            Usage::ControlPlaneFile
+        } else {
+            usage
+        };
+        let second = next(&self.text, usage);
+        let split_off = self
+            .for_control_planes
+            .map(|text| next(&text, Usage::ControlPlaneFile).text);
+        let parts: Vec<String> = split_off
+            .into_iter()
+            .chain(second.for_control_planes)
+            .collect();
+        self.refusals.extend(second.refusals);
+        Self {
+            text: second.text,
+            for_control_planes: (!parts.is_empty()).then(|| parts.join("---\n")),
+            is_for_control_planes: self.is_for_control_planes || second.is_for_control_planes,
+            ..self
+        }
+    }
+}
+
 /// The text of a new patch, and the names of the machines that need it.
 pub(super) struct TargetedText {
     pub machines: Vec<String>,
@@ -95,35 +121,45 @@ pub(super) struct NamedDocument {
     pub is_deleted: bool,
 }
 
-/// Rewrites a patch, except for the parts in `keep`.
+/// Moves the fields in `table` out of a patch, except for the parts in `keep`.
 pub(super) fn rewrite(
+    table: Table,
     text: &str,
     keep: &[&'static Part],
     usage: Usage,
     machines: &dyn Machines,
 ) -> Rewritten {
-    // A stored patch may still have the line ends and the byte order mark of the file that it came
-    // from.
+    let mut result = Rewritten::default();
+    let text = with_plain_lines(text, |plain| {
+        result = rewrite_lines(table, plain, keep, usage, machines);
+        std::mem::take(&mut result.text)
+    });
+    Rewritten { text, ..result }
+}
+
+/// Edits a text as one with Unix line ends and without a byte order mark. A stored patch may still
+/// have those of the file that it came from.
+pub(super) fn with_plain_lines(text: &str, edit: impl FnOnce(&str) -> String) -> String {
     let saved = if text.contains(['\r', '\u{feff}']) {
         Saved::read(text.as_bytes())
     } else {
         None
     };
     let Some(saved) = saved else {
-        return rewrite_lines(text, keep, usage, machines);
+        return edit(text);
     };
-    let mut result = rewrite_lines(&saved.text(), keep, usage, machines);
-    // A patch that needs no rewrite must not count as changed because it has lost the mark.
-    result.text = if result.text == saved.text() {
+    let edited = edit(&saved.text());
+    // A patch that needs no edit must not count as changed because it has lost the mark.
+    if edited == saved.text() {
         text.to_owned()
     } else {
-        saved.write(&result.text)
-    };
-    result
+        saved.write(&edited)
+    }
 }
 
 /// Rewrites a patch that has Unix line ends and no byte order mark.
 fn rewrite_lines(
+    table: Table,
     text: &str,
     keep: &[&'static Part],
     usage: Usage,
@@ -132,6 +168,7 @@ fn rewrite_lines(
     let lacks_line_end = !text.ends_with('\n');
     let whole = text.to_owned() + if lacks_line_end { "\n" } else { "" };
     let mut rewriter = Rewriter {
+        table,
         keep,
         machines,
         deleted: deleted_documents(&whole),
@@ -282,13 +319,14 @@ pub(super) fn keeps_in_old_format(text: &str, part: &'static Part) -> bool {
             .documents
             .iter()
             .all(|id| deleted_documents(text).contains(*id))
-        && !rewrite(text, &[part], Usage::Object, &UnknownMachines)
+        && !rewrite(TABLE, text, &[part], Usage::Object, &UnknownMachines)
             .kept
             .is_empty()
 }
 
 /// Walks through the main documents of a patch, and moves their deprecated fields out.
 struct Rewriter<'a> {
+    table: Table,
     keep: &'a [&'static Part],
     machines: &'a dyn Machines,
     has_new_format: bool,
@@ -348,9 +386,9 @@ impl Rewriter<'_> {
     /// Rewrites a field. Returns its remaining text with the comments above it, or `None` if it is
     /// unchanged.
     fn rewrite_entry(&mut self, path: &str, entry: &Entry) -> Option<String> {
-        let fate = table::fate(path);
+        let fate = table::fate(self.table, path);
         let kept = Part::of(path).filter(|part| self.keep.contains(part));
-        if table::is_parent(path) {
+        if table::is_parent(self.table, path) {
             let rest = self.rewrite_parent(path, entry, kept.is_some());
             let has_fields_left = rest.as_deref().is_none_or(has_content);
             if has_fields_left && let Some(part) = kept {
@@ -415,7 +453,7 @@ impl Rewriter<'_> {
         }
         let deletion = Block::parse("it:\n  $patch: delete\n");
         let mut comments = String::new();
-        for (path, fate) in TABLE {
+        for (path, fate) in self.table {
             let is_kept = Part::of(path).is_some_and(|part| self.keep.contains(&part));
             if table::is_below(path, section)
                 && !is_kept

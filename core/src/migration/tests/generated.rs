@@ -20,7 +20,6 @@ fn fields(n: usize) -> Vec<(&'static str, Value)> {
         ("machine.kubelet.nodeIP.validSubnets", json!([format!("10.{n}.0.0/16")])),
         ("machine.kubelet.registerWithFQDN", json!(n == 1)),
         ("machine.network.nameservers", json!([format!("192.0.2.{n}"), "2001:db8::1"])),
-        ("machine.network.searchDomains", json!([format!("d{n}.example.com")])),
         ("machine.features.kubePrism.port", json!(7000 + n)),
         ("machine.features.hostDNS.resolveMemberNames", json!(n == 0)),
         ("machine.install.wipe", json!(n == 1)),

@@ -1,6 +1,7 @@
 //! Tests of moves, from the text of files to the text of files [migrate-with-proof].
 
 mod deletions;
+mod exact;
 mod generated;
 mod judge;
 mod objects;
@@ -13,6 +14,7 @@ use ichor_crds::MachineRole;
 
 fn options(keep: &[&str]) -> Options {
     Options {
+        contract: "v1.14".to_owned(),
         from: None,
         keep_old: PARTS.iter().filter(|it| keep.contains(&it.name)).collect(),
         role: Some(MachineRole::ControlPlane),

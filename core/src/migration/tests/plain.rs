@@ -164,15 +164,6 @@ fn what_cannot_be_moved_is_refused_with_a_remedy() {
 }
 
 #[test]
-fn an_installer_without_a_disk_gets_a_note() {
-    for (install, want) in [("{image: a}", true), ("{image: a, disk: /dev/vda}", false)] {
-        let text = format!("machine: {{install: {install}}}");
-        let (_, report) = moved(&[file("a.yaml", &text)], &options(&[]));
-        assert_eq!(report.notes.concat().contains("forgets the disk"), want);
-    }
-}
-
-#[test]
 fn a_part_in_the_old_format_needs_the_version_of_its_image() {
     let text = "machine: {kubelet: {extraMounts: [{source: /var/a}]}}";
     assert_eq!(text_after(text, &["kubelet"]), text);

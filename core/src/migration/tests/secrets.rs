@@ -187,6 +187,6 @@ fn only_a_patch_without_the_contract_makes_an_unread_file_an_obstacle() {
             false,
         ),
     ] {
-        assert_eq!(has_old_patch(text), want, "{text}");
+        assert_eq!(has_old_patch(text, "v1.14"), want, "{text}");
     }
 }

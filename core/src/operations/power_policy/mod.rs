@@ -13,6 +13,8 @@ use crate::cluster::ups::{Supply, UpsError, UpsReading};
 use crate::common::automatic::automatic_operation;
 use crate::common::requester::POWER_CUT_PREFIX;
 use crate::common::time::{format_duration, in_words, parse_duration};
+use crate::talos::hosted;
+use ichor_crds::TalosMachine;
 use ichor_crds::conditions::{MAINS_POWER, UPS_WARNING, cluster as reason};
 use ichor_crds::{
     ClusterShutdown, MachineOperationPhase, OperationKind, OperationPhase, PowerCut, TalosCluster,
@@ -40,6 +42,8 @@ pub struct Policy {
     pub ups: UpsAddress,
     /// The time that a shutdown may take.
     within: Duration,
+    /// The time that virtual machines and Talos containers may need after the last request.
+    hosted_stop: Duration,
     /// Whether the policy only reports an emergency, and shuts nothing down.
     warns_only: bool,
 }
@@ -88,8 +92,27 @@ impl Policy {
         Ok(Self {
             ups: ups.map_err(|error| format!("spec.powerCut.ups {error}"))?,
             within: within.map_err(|why| format!("spec.powerCut.within: {why}"))?,
+            hosted_stop: Duration::ZERO,
             warns_only: spec.warn_only == Some(true),
         })
+    }
+
+    /// Allows for the time that the slowest of these machines needs to stop what it hosts [name-what-a-host-runs].
+    #[must_use]
+    pub fn for_machines<'a>(self, machines: impl IntoIterator<Item = &'a TalosMachine>) -> Self {
+        let times = machines
+            .into_iter()
+            .filter_map(hosted::of)
+            .map(hosted::time_to_stop);
+        Self {
+            hosted_stop: times.max().unwrap_or_default(),
+            ..self
+        }
+    }
+
+    /// Returns the runtime of the battery below which the shutdown starts.
+    fn least_runtime(&self) -> Duration {
+        self.within + self.hosted_stop + MARGIN
     }
 
     /// Describes when the shutdown starts, for the message of the condition `MainsPower`.
@@ -99,7 +122,7 @@ impl Policy {
         } else {
             "Ichor shuts"
         };
-        let least = format_duration(self.within + MARGIN);
+        let least = format_duration(self.least_runtime());
         let limit = match reading.runtime {
             Some(_) => format!(
                 ", or has less than {least} left after {} in use",
@@ -194,7 +217,7 @@ impl Watch {
     /// Returns why the shutdown is due, if it is.
     fn emergency(&self, facts: &Facts<'_>) -> Option<&'static str> {
         let reading = self.last?;
-        let least = facts.policy.within + MARGIN;
+        let least = facts.policy.least_runtime();
         let is_lost = self
             .silence
             .is_some_and(|(_, time)| time >= facts.silence_limit);

@@ -43,6 +43,7 @@ fn policy(warns_only: bool) -> Policy {
         ups: "rack@nas.example".parse().expect("a UPS"),
         within: Duration::from_mins(3),
         warns_only,
+        hosted_stop: Duration::ZERO,
     }
 }
 
@@ -91,6 +92,29 @@ fn after(polls: &[Poll], warns_only: bool, earlier: &[&TalosOperation]) -> (usiz
     let power = mains_power(&status).expect("a condition");
     assert_eq!(power.status == "True", power.reason == reason::ON_MAINS);
     (created, format!("{}: {}", power.reason, power.message))
+}
+
+#[test]
+fn a_shutdown_begins_earlier_by_the_time_that_the_slowest_host_needs() {
+    let host = |hosted: &serde_json::Value| {
+        let mut host = crate::operations::tests::machine("a", "a", "worker");
+        host.status = serde_json::from_value(json!({"hosted": hosted})).expect("a status");
+        host
+    };
+    let (guests, containers) = (
+        json!({"virtualMachines": ["a"]}),
+        json!({"containers": ["a"]}),
+    );
+    let both = json!({"virtualMachines": ["a"], "containers": ["a"]});
+    for (hosts, minutes) in [
+        (vec![], 4),
+        (vec![host(&containers)], 9),
+        (vec![host(&containers), host(&guests)], 14),
+        (vec![host(&both)], 19),
+    ] {
+        let least = policy(false).for_machines(&hosts).least_runtime();
+        assert_eq!(least, Duration::from_mins(minutes));
+    }
 }
 
 #[test]

@@ -2,13 +2,16 @@
 
 use super::{BootSource, Facts, Finding, Hold, Reading, Readings, by_machine};
 use crate::MachineExt as _;
-use crate::common::version::Minor;
+use crate::common::text::listed;
+use crate::common::version::Feature;
 use crate::last_change::{ChangeState, LastChange, Release, ServerKind};
 use crate::machines::is_known_not_to_boot;
 use crate::talos::controllers::{self, NextBoot, Subnets};
 use crate::talos::time_sync::{self, TimeServers};
+use ichor_crds::subnets_select;
 use ichor_crds::{Acceptance, TalosMachine};
 use ichor_machineconfig::Config;
+use ipnet::IpNet;
 use kube::ResourceExt as _;
 use std::collections::BTreeMap;
 
@@ -16,8 +19,6 @@ const QUESTION: &str = "whether Talos can use the configuration of each machine 
 const REMEDY: &str = "Correct the configuration before the reboot";
 const TIME_QUESTION: &str = "whether the time servers of each machine respond";
 const NO_TIME: &str = "none of its time servers responds, and Talos starts neither etcd nor the kubelet without the time";
-/// The release of Talos from which its default time server uses Network Time Security (NTS).
-const NTS_RELEASE: Minor = Minor::new(1, 14);
 
 /// Returns the acceptance with which a machine reboots although it may not come back.
 pub fn boot_consent(machine: &TalosMachine) -> Acceptance {
@@ -129,15 +130,16 @@ pub(super) fn time_servers(facts: &Facts<'_>, readings: &Readings) -> Vec<Findin
 /// (`timeserver_config.go` and `ntp.go`). It is only a warning, because Talos has no call that tests
 /// a TCP port.
 pub(super) fn switch_to_nts(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding> {
+    let release = Feature::NetworkTimeSecurity.since();
     let text = format!(
-        "Talos {NTS_RELEASE} uses NTS for its default time server, so its boot hangs if TCP port 4460 of time.cloudflare.com is blocked. Ichor cannot test that port. \
+        "Talos {release} uses NTS for its default time server, so its boot hangs if TCP port 4460 of time.cloudflare.com is blocked. Ichor cannot test that port. \
          To keep NTP, first set machine.time.servers to [time.cloudflare.com] in a patch"
     );
     let affected = facts
         .new_releases()
         .into_iter()
         .filter(|(machine, release)| {
-            *release >= NTS_RELEASE
+            Feature::NetworkTimeSecurity.is_in_release(*release)
                 && next_boot(&readings.next_boots, machine)
                     .is_ok_and(|boot| boot.needs_default_ntp_server)
         });
@@ -145,23 +147,93 @@ pub(super) fn switch_to_nts(facts: &Facts<'_>, readings: &Readings) -> Vec<Findi
 }
 
 /// Holds the upgrade of a machine whose own configuration has a setting with which the new release
-/// of Talos does not boot, or starts no etcd or API server.
+/// of Talos does not install or boot, or starts no etcd or API server.
 pub(super) fn new_release(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding> {
     let mut findings = Vec::new();
-    for (machine, release) in facts.new_releases() {
+    for (machine, step) in facts.breaking_steps() {
         // `failing_controllers` reports a machine that was not read.
         let Ok(boot) = next_boot(&readings.next_boots, machine) else {
             continue;
         };
         for obstacle in &boot.obstacles {
-            if obstacle.release == release {
-                let text = format!("{} may not come back: {}", machine.label(), obstacle.text);
+            if step.meets(obstacle) {
+                let effect = if obstacle.stops_installer {
+                    "cannot be upgraded"
+                } else {
+                    "may not come back"
+                };
+                let text = format!("{} {effect}: {}", machine.label(), obstacle.text);
                 let hold = Hold::UntilAccepted(vec![boot_consent(machine)]);
                 findings.push(Finding::warning(text).holding(hold));
             }
         }
     }
     findings
+}
+
+/// Holds a boot that would wait for a volume with a TPM key [test-tpm-volumes-by-boot].
+pub(super) fn tpm_volumes(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding> {
+    let waits = |machine: &&TalosMachine| {
+        !facts
+            .next_version(machine)
+            .is_some_and(|version| Feature::TpmLock.is_missing_in(version))
+    };
+    let finding = |machine: &TalosMachine| {
+        let problems = match next_boot(&readings.next_boots, machine) {
+            // A boot that hangs already has nothing to lose, and the next one may find a repaired disk.
+            Ok(boot) if boot.lacks_cri => return None,
+            Ok(boot) => listed(Some(&boot.tpm_obstacles).filter(|all| !all.is_empty())?),
+            // `failing_controllers` reports a machine that was not read.
+            Err(_) => return None,
+        };
+        let text = format!(
+            "{} may not come back, because Talos starts no Pods before each volume with a TPM key has opened: {problems}. \
+             Repair, correct or remove that volume first",
+            machine.label()
+        );
+        Some(Finding::warning(text).holding(Hold::UntilAccepted(vec![boot_consent(machine)])))
+    };
+    facts.rebooted().filter(waits).filter_map(finding).collect()
+}
+
+/// Holds the upgrade of a control plane whose etcd would listen at a floating address. Talos then restarts
+/// two members each time that the address moves [talos-etcd-controllers].
+pub(super) fn floating_addresses(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding> {
+    let read = readings
+        .next_boots
+        .iter()
+        .flat_map(BTreeMap::values)
+        .flatten();
+    let has_unread = read.clone().any(|boot| boot.floating.is_incomplete);
+    let floating: Vec<_> = read.flat_map(|boot| &boot.floating.addresses).collect();
+    let release = Feature::EtcdControllers.since();
+    let finding = |(machine, _): (&TalosMachine, _)| {
+        let subnets = &next_boot(&readings.next_boots, machine).ok()?.etcd_subnets;
+        if subnets.is_empty() {
+            return None;
+        }
+        let mut addresses = floating.iter().map(|address| **address);
+        let label = machine.label();
+        let text = match addresses
+            .find(|it| subnets_select(subnets.iter().map(String::as_str), *it))
+        {
+            Some(address) => format!(
+                "{label}: Talos {release} restarts etcd whenever the floating address {address} moves, because it is in the subnets of etcd. \
+                 First add !{} to the end of listenSubnets, or else of advertisedSubnets",
+                IpNet::from(address)
+            ),
+            None if has_unread => format!(
+                "{label}: the addresses of a control plane cannot be read, so it is not known whether a floating address is in the subnets of etcd"
+            ),
+            None => return None,
+        };
+        Some(Finding::warning(text).holding(Hold::UntilAccepted(vec![boot_consent(machine)])))
+    };
+    let upgraded = facts.new_releases().into_iter();
+    upgraded
+        .filter(|(_, new)| *new == release.minor)
+        .filter_map(finding)
+        .collect()
 }
 
 /// Warns if a restore boots control planes whose time servers do not respond. A restore is never

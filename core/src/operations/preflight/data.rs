@@ -3,11 +3,14 @@
 //! The controller makes this check in the first step of the wipe, because only the machine can say
 //! which of its volumes are kept.
 
-use super::{Facts, Finding, Hold, Readings};
+use super::{Facts, Finding, Hold, Readings, by_machine};
 use crate::cluster::access::is_approved_control_plane;
 use crate::cluster::volumes::{Fate, Impact, UNKNOWN, by_certainty};
+use crate::operations::steps::Step;
 use crate::operations::{NodeAction, Request};
+use crate::talos::hosted;
 use ichor_crds::Snapshot;
+use std::collections::BTreeMap;
 
 /// Maximum number of PVCs that a message names.
 const SHOWN_MAX: usize = 200;
@@ -40,6 +43,47 @@ pub(super) fn last_control_plane(facts: &Facts<'_>, _: &Readings) -> Vec<Finding
         "{} is the last control plane that Ichor knows. Unless etcd has another member, the cluster ends with it, and all Kubernetes objects are lost{refusal}",
         only.label()
     ))]
+}
+
+/// Names the virtual machines and Talos containers that stop with their machines [name-what-a-host-runs].
+pub(super) fn stopped_guests(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
+    let stopping = facts
+        .plan
+        .batches
+        .iter()
+        .filter(|batch| batch.stops_machines());
+    let hosts: BTreeMap<String, String> = stopping
+        .flat_map(|batch| &batch.machines)
+        .filter_map(|machine| Some((machine.label(), hosted::describe(hosted::of(machine)?))))
+        .collect();
+    by_machine(
+        hosts
+            .into_iter()
+            .map(|(name, text)| (name, Finding::warning(text))),
+    )
+}
+
+/// Requires a confirmation for each disk of a virtual machine that a reset or a removal destroys. The
+/// impact of a restore has these disks among its PVCs.
+pub(super) fn lost_disks(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
+    let wiping = facts
+        .plan
+        .batches
+        .iter()
+        .filter(|batch| batch.steps.contains(&Step::Reset));
+    by_machine(
+        wiping
+            .flat_map(|batch| &batch.machines)
+            .filter_map(|machine| {
+                let disks =
+                    Some(&hosted::of(machine)?.lost_in_wipe).filter(|disks| !disks.is_empty())?;
+                let finding = Finding::warning(hosted::describe_loss(disks));
+                Some((
+                    machine.label(),
+                    finding.holding(Hold::UntilConfirmed(disks.clone())),
+                ))
+            }),
+    )
 }
 
 /// Requires a confirmation for each PVC whose last copy the plan wipes. If the PVCs could not be
@@ -102,11 +146,12 @@ pub fn snapshot_findings(snapshots: &[Snapshot], why_unread: &str) -> Vec<Findin
 /// Returns the messages for the PVCs whose loss a person has to confirm. `uncertain` are those
 /// among `claims` for which Ichor does not know whether they lose their data.
 pub fn losses(claims: &[String], uncertain: &[String]) -> Vec<String> {
-    if claims == [UNKNOWN] {
-        return vec![format!("{NOT_KNOWN}: the volumes cannot be listed")];
-    }
-    let (lost, uncertain) = describe_losses(claims, uncertain);
-    lost.into_iter().chain(uncertain).collect()
+    let (unknown, claims): (Vec<String>, Vec<String>) =
+        claims.iter().cloned().partition(|claim| claim == UNKNOWN);
+    let unknown =
+        (!unknown.is_empty()).then(|| format!("{NOT_KNOWN}: the volumes cannot be listed"));
+    let (lost, uncertain) = describe_losses(&claims, uncertain);
+    unknown.into_iter().chain(lost).chain(uncertain).collect()
 }
 
 /// Returns one message for the certain losses, and one for the possible losses.

@@ -2,12 +2,13 @@
 //! cluster.
 
 use super::Components;
+use crate::HasConditions as _;
 use crate::MachineExt as _;
 use crate::cluster::drain::Obstacle;
 use crate::cluster::nodes::Capacity;
 use crate::cluster::volumes::guards::Guard;
 use crate::cluster::volumes::{Impact, Wipe};
-use crate::common::version::Minor;
+use crate::common::version::{Feature, Minor};
 use crate::config::breaking;
 use crate::machines::change::claims::PartClaim;
 use crate::machines::change::proofs::Proofs;
@@ -15,6 +16,7 @@ use crate::operations::kinds::{Batch, Kind, Procedure, Request};
 use crate::operations::steps::Step;
 use crate::talos::controllers::NextBoot;
 use crate::talos::membership::node_of;
+use ichor_crds::conditions::ETCD_HAS_LEADER;
 use ichor_crds::{Snapshot, TalosCluster, TalosMachine, TalosOperation};
 use k8s_openapi::jiff::Timestamp;
 use std::collections::BTreeMap;
@@ -69,6 +71,9 @@ pub struct Readings {
     pub next_boots: Reading<BTreeMap<String, Reading<NextBoot>>>,
     /// The endpoints of [`Facts::endpoint_users`], by the name of the machine.
     pub endpoints: Reading<BTreeMap<String, RunningEndpoint>>,
+    /// The names of the machines that are about to get settings without a reboot. Only the controller reads
+    /// them, before an upgrade.
+    pub awaiting_settings: Vec<String>,
     /// The parts that machines have staged or test. They follow from the statuses, so no read can fail.
     pub claims: Vec<PartClaim>,
     /// The parts that need no further test. Only the controller knows them.
@@ -102,6 +107,7 @@ impl Default for Readings {
             factory: unread(),
             next_boots: unread(),
             endpoints: unread(),
+            awaiting_settings: Vec::new(),
             claims: Vec::new(),
             proofs: Proofs::default(),
         }
@@ -142,9 +148,31 @@ impl<'a> Facts<'a> {
             .upgrades
             .iter()
             .filter_map(|(machine, upgrade)| {
-                Some((*machine, breaking::new_release(machine, &upgrade.version)?))
+                Some((
+                    *machine,
+                    breaking::Step::of(machine, &upgrade.version).new_release()?,
+                ))
             })
             .collect()
+    }
+
+    /// Returns the machines whose new version of Talos breaks some setting, each with its step.
+    pub fn breaking_steps(&self) -> Vec<(&'a TalosMachine, breaking::Step<'a>)> {
+        self.plan
+            .upgrades
+            .iter()
+            .map(|(machine, upgrade)| (*machine, breaking::Step::of(machine, &upgrade.version)))
+            .filter(|(_, step)| step.has_known_breakage())
+            .collect()
+    }
+
+    /// Returns the version of Talos that a machine runs after the plan, if that is known.
+    pub(super) fn next_version(&self, machine: &'a TalosMachine) -> Option<&'a str> {
+        let mut upgrades = self.plan.upgrades.iter();
+        let upgrade = upgrades.find(|(other, _)| other.metadata.name == machine.metadata.name);
+        upgrade
+            .map(|(_, upgrade)| upgrade.version.as_str())
+            .or(machine.talos_version())
     }
 
     /// Returns the machines that must come back from a reboot. A shutdown, a wipe and a restore
@@ -194,7 +222,13 @@ impl<'a> Facts<'a> {
     }
 }
 
-/// Whether Ichor has seen the machine run, so that it may have Pods.
+/// Whether Ichor has seen the machine run, so that it may have Pods. With Talos 1.15, a control plane reaches
+/// the stage `running` without etcd, so its member must have responded, too.
 pub(super) fn has_run(machine: &TalosMachine) -> bool {
-    machine.node_name().is_some() || machine.stage() == Some("running")
+    let may_lack_etcd = machine.is_control_plane()
+        && machine.condition(ETCD_HAS_LEADER).is_none()
+        && machine
+            .talos_version()
+            .is_some_and(|version| Feature::EtcdControllers.is_in(version));
+    machine.node_name().is_some() || (machine.stage() == Some("running") && !may_lack_etcd)
 }

@@ -34,6 +34,7 @@ pub(crate) use held::is_held;
 pub use held::{accepted, hold, needs_preflight, unaccepted, unconfirmed_claims};
 pub(crate) use images::image_change_findings;
 pub use images::overlay_change;
+pub use pending::is_about_to_arrive;
 pub(crate) use pending::is_about_to_need_reboot;
 pub use source::BootSource;
 
@@ -44,7 +45,7 @@ type Check = fn(&Facts<'_>, &Readings) -> Vec<Finding>;
 
 /// The checks, in the order in which a plan shows their findings. Data loss comes last, so that it
 /// appears right above the prompt for confirmation.
-const CHECKS: [Check; 38] = [
+const CHECKS: [Check; 43] = [
     request::downgrade,
     request::reset_without_wipe,
     kubernetes::removed_apis,
@@ -70,7 +71,10 @@ const CHECKS: [Check; 38] = [
     boot::time_servers,
     boot::switch_to_nts,
     boot::new_release,
+    boot::tpm_volumes,
+    boot::floating_addresses,
     boot::time_servers_of_restore,
+    pending::settings_first,
     pending::blocked_changes,
     pending::claimed_changes,
     pending::installed_versions,
@@ -81,7 +85,9 @@ const CHECKS: [Check; 38] = [
     drain::last_healthy_node,
     drain::closed_budgets,
     drain::storage_guards,
+    data::stopped_guests,
     data::last_control_plane,
+    data::lost_disks,
     data::lost_claims,
 ];
 

@@ -3,10 +3,12 @@
 
 use super::{BootSource, Facts, Finding, Hold, Readings, by_machine};
 use crate::common::text::namespace_flag;
+use crate::common::time::elapsed;
+use crate::config::configuration::Update;
+use crate::config::etcd;
 use crate::config::image::Installer;
-use crate::config::sections;
 use crate::last_change::{
-    ChangeState, deliverable_change, pending_blocker, staged_hash, trial_record,
+    ChangeState, deliverable_change, has_pending_change, pending_blocker, staged_hash, trial_record,
 };
 use crate::machines::staged_warning;
 use crate::operations::steps::Step;
@@ -16,7 +18,45 @@ use crate::talos::membership::{is_healthy, ready};
 use crate::{HasConditions as _, MachineExt as _};
 use ichor_crds::TalosMachine;
 use ichor_crds::conditions::{NEEDS_REBOOT, machine as reason};
+use ichor_machineconfig::{Effect, effect};
+use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
+use std::time::Duration;
+
+/// Time after which an upgrade no longer waits for the turn of its machine in a rollout.
+const SETTINGS_WAIT_MAX: Duration = Duration::from_mins(15);
+
+/// Whether a machine will get an update within minutes, without a reboot and without help.
+pub fn is_about_to_arrive(machine: &TalosMachine, update: &Update, now: Timestamp) -> bool {
+    let applies_at_once = !update.differences.is_empty()
+        && effect(&update.differences) == Effect::Immediate
+        && update.missing_release.is_none()
+        && !has_pending_change(machine);
+    let awaits_person = machine
+        .status
+        .iter()
+        .any(|status| !status.awaiting_acceptance.is_empty());
+    // A machine stays ready during a short wait for its turn.
+    let awaits_turn = ready(machine).is_some_and(|ready| {
+        let is_queued = [reason::CHANGE_PENDING, reason::CLUSTER_TRANSITIONING]
+            .contains(&ready.reason.as_str());
+        ready.status == "True"
+            || (is_queued && elapsed(ready.last_transition_time.0, now) < SETTINGS_WAIT_MAX)
+    });
+    applies_at_once && awaits_turn && !awaits_person
+}
+
+/// Lets an upgrade wait for the settings of the same commit, because the installer reads the running
+/// configuration [whole-commits].
+pub(super) fn settings_first(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding> {
+    let finding = Finding::warning("the upgrade waits until the machine has its changed settings");
+    let waiting = facts
+        .rebooted()
+        .filter(|machine| readings.awaiting_settings.contains(&machine.name_any()));
+    by_machine(
+        waiting.map(|machine| (machine.label(), finding.clone().holding(Hold::UntilChanged))),
+    )
+}
 
 /// Warns if a reboot does not activate the pending change of its machine [send-with-reboot].
 pub(super) fn blocked_changes(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
@@ -66,8 +106,8 @@ pub(super) fn installed_versions(facts: &Facts<'_>, _: &Readings) -> Vec<Finding
     }))
 }
 
-/// Warns if the only control plane boots new settings of etcd. etcd reads its settings only at a
-/// boot, so try mode cannot test them, and workers do not run etcd.
+/// Warns if the only control plane boots new settings of etcd. Try mode cannot test a boot,
+/// and workers do not run etcd.
 pub(super) fn etcd_of_only_control_plane(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
     let control_planes = facts
         .machines
@@ -79,9 +119,10 @@ pub(super) fn etcd_of_only_control_plane(facts: &Facts<'_>, _: &Readings) -> Vec
     }
     let text = "the only control plane boots new settings of etcd, and nothing undoes them. If etcd does not start, Kubernetes is down until you \
                 correct them and reboot again (docs/guides/own-cluster-down.md)";
-    let affected = facts
-        .rebooted()
-        .filter(|machine| machine.is_control_plane() && changes_etcd(machine));
+    let affected = facts.rebooted().filter(|machine| {
+        machine.is_control_plane()
+            && BootSource::of_reboot(machine).changes(machine, etcd::has_setting)
+    });
     by_machine(affected.map(|machine| (machine.label(), Finding::warning(text))))
 }
 
@@ -146,16 +187,6 @@ pub fn is_about_to_need_reboot(machine: &TalosMachine) -> bool {
     ]
     .contains(&ready.reason.as_str());
     is_trying || (waits && machine.condition(NEEDS_REBOOT).is_some())
-}
-
-fn changes_etcd(machine: &TalosMachine) -> bool {
-    let is_of_etcd = |path: &str| {
-        matches!(
-            sections::of(path).as_str(),
-            "cluster.etcd" | "EtcdMemberConfig"
-        )
-    };
-    BootSource::of_reboot(machine).changes(machine, is_of_etcd)
 }
 
 /// Warns if a machine is powered off with a staged configuration. A revert cannot reach the machine

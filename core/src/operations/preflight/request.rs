@@ -6,7 +6,6 @@ use crate::cluster::downgrade::Downgrade;
 use crate::cluster::versions;
 use crate::common::text::listed;
 use crate::common::version::is_older;
-use crate::config::breaking;
 use crate::machines::{TO_DISCARD, has_lost_configuration};
 use crate::operations::kinds::{NodeAction, Request, Scope};
 use crate::talos::membership::{health, is_running};
@@ -67,11 +66,7 @@ pub(super) fn reset_without_wipe(facts: &Facts<'_>, _: &Readings) -> Vec<Finding
 /// Warns about settings that the new release of Talos breaks. Only those that stop a machine hold
 /// its upgrade, which `boot::new_release` finds in the machine's own configuration.
 pub(super) fn breaking_changes(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding> {
-    if !facts
-        .new_releases()
-        .iter()
-        .any(|(_, release)| breaking::has_known_breakage(*release))
-    {
+    if facts.breaking_steps().is_empty() {
         return Vec::new();
     }
     check_reading(

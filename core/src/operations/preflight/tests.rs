@@ -72,6 +72,7 @@ impl Case {
         facts.machines = vec![worker("a"), worker("b")];
         let readings = Readings {
             claims: Vec::new(),
+            awaiting_settings: Vec::new(),
             proofs: Proofs::default(),
             capacity: Ok(Capacity {
                 healthy: names("a b"),
@@ -858,24 +859,116 @@ fn dead_time_servers_hold_each_reboot_but_no_shutdown_or_wipe() {
 
 #[test]
 fn a_setting_that_stops_the_new_release_holds_only_the_upgrade_to_that_release() {
-    let to = |version: &str| json!({"kind": "talosUpgrade", "talosUpgrade": {"version": version}});
     let config = "{version: v1alpha1, cluster: {etcd: {extraArgs: {cipher-suites: a}}}}";
     let config = ichor_machineconfig::Config::parse(config).expect("a configuration");
     for (request, want) in [
-        (to("v1.14.3"), true),
-        (to("v1.13.9"), false),
+        (upgrade_to("v1.14.3"), true),
+        (upgrade_to("v1.13.9"), false),
         (on_a("reboot"), false),
     ] {
-        let mut case = Case::new(request.clone());
-        case.status().talos_version = Some("v1.13.5".to_owned());
         let boot = NextBoot {
             obstacles: crate::config::breaking::obstacles(&config, true),
             ..NextBoot::default()
         };
-        case.readings.next_boots = Ok([("a".to_owned(), Ok(boot))].into());
-        let entry = Acceptance::new(Acceptance::FAILING_CONTROLLER, "a");
-        let is_held = consent(&case.in_the_plan()).accept.contains(&entry);
+        let (is_held, _) = Case::new(request.clone()).with_boot("v1.13.5", boot);
         assert_eq!(is_held, want, "{request}");
+    }
+}
+
+fn upgrade_to(version: &str) -> Value {
+    json!({"kind": "talosUpgrade", "talosUpgrade": {"version": version}})
+}
+
+impl Case {
+    /// Whether `a`, with this version and this next boot, needs consent. Also returns the texts of the plan.
+    fn with_boot(mut self, version: &str, boot: NextBoot) -> (bool, String) {
+        self.status().talos_version = Some(version.to_owned());
+        self.readings.next_boots = Ok([("a".to_owned(), Ok(boot))].into());
+        let plan = self.in_the_plan();
+        let entry = Acceptance::new(Acceptance::FAILING_CONTROLLER, "a");
+        (
+            consent(&plan).accept.contains(&entry),
+            texts(&plan).concat(),
+        )
+    }
+}
+
+#[test]
+fn a_failed_tpm_volume_holds_each_boot_of_a_talos_that_waits_for_it() {
+    for (version, request, lacks_cri, want) in [
+        ("v1.14.8", on_a("reboot"), false, false),
+        ("v1.14.9", on_a("reboot"), false, true),
+        ("v1.14.9", on_a("reboot"), true, false),
+        ("v1.14.9", on_a("reset"), false, false),
+        ("v1.14.3", upgrade_to("v1.14.8"), false, false),
+        ("v1.14.3", upgrade_to("v1.14.9"), false, true),
+        ("v1.14.3", upgrade_to("v1.15.0"), false, true),
+    ] {
+        let boot = NextBoot {
+            tpm_obstacles: vec!["volume data has failed".to_owned()],
+            lacks_cri,
+            ..NextBoot::default()
+        };
+        let (is_held, text) = Case::new(request.clone()).with_boot(version, boot);
+        let is_named = text.contains("volume data has failed");
+        assert_eq!((is_held, is_named), (want, want), "{version} {request}");
+    }
+}
+
+#[test]
+fn a_floating_address_in_the_subnets_of_etcd_holds_the_upgrade_to_1_15() {
+    let floating = ["10.5.0.9".parse().expect("an address")];
+    for (subnets, version, want) in [
+        ("10.5.0.0/24", "v1.15.0", true),
+        ("10.5.0.0/24", "v1.14.9", false),
+        ("10.5.0.0/24 !10.5.0.9/32", "v1.15.0", false),
+        ("10.6.0.0/24", "v1.15.0", false),
+        ("", "v1.15.0", false),
+    ] {
+        let judge = |addresses| {
+            let mut boot = NextBoot {
+                etcd_subnets: names(subnets),
+                ..NextBoot::default()
+            };
+            boot.floating.add(addresses);
+            Case::new(upgrade_to(version)).with_boot("v1.14.3", boot)
+        };
+        let (is_held, text) = judge(Some(&floating[..]));
+        let has_remedy = text.contains("!10.5.0.9/32");
+        assert_eq!((is_held, has_remedy), (want, want), "{subnets} {version}");
+
+        let (is_held, text) = judge(None);
+        let want = version == "v1.15.0" && !subnets.is_empty();
+        assert_eq!(is_held, want, "{subnets} {version}: {text}");
+    }
+}
+
+#[test]
+fn an_upgrade_waits_for_the_settings_of_its_commit() {
+    for (waiting, want) in [("a", true), ("b", false)] {
+        let mut case = Case::new(upgrade());
+        case.readings.awaiting_settings = names(waiting);
+        let mut plan = case.in_the_plan().into_iter();
+        assert_eq!(plan.any(|it| it.hold == Hold::UntilChanged), want);
+    }
+}
+
+#[test]
+fn a_plan_names_what_a_host_runs_and_a_wipe_waits_for_each_disk() {
+    for (kind, lost) in [
+        ("reboot", ""),
+        ("powerOff", ""),
+        ("reset", "vm:web/root"),
+        ("remove", "vm:web/root"),
+    ] {
+        let mut case = Case::new(on_a(kind));
+        case.status().hosted = object(
+            json!({"virtualMachines": ["web"], "containers": ["dns"], "lostInWipe": ["vm:web/root"]}),
+        );
+        let plan = case.in_the_plan();
+        let named = "its virtual machines (web) or its Talos containers (dns)";
+        assert!(texts(&plan).concat().contains(named), "{kind}");
+        assert_eq!(consent(&plan).confirm_data_loss, names(lost), "{kind}");
     }
 }
 

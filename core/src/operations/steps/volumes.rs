@@ -34,12 +34,13 @@ pub(super) fn with_impact(task: &Task, impact: Option<&Impact>) -> Task {
 }
 
 /// Returns a copy of the task for a check that could not list the PVCs. Unless an earlier check has
-/// listed them, the user must confirm that the losses are unknown.
-pub(super) fn with_unknown_impact(task: &Task) -> Task {
+/// listed them, the user must confirm that the losses are unknown, and each of the `guest_disks`.
+pub(super) fn with_unknown_impact(task: &Task, guest_disks: Vec<String>) -> Task {
     let mut task = with_impact(task, None);
     let check = task.entry.volumes.get_or_insert_default();
     if check.unknown == Some(true) {
         check.lost = vec![UNKNOWN.to_owned()];
+        check.lost.extend(guest_disks);
     }
     task
 }
@@ -48,7 +49,7 @@ pub(super) fn with_unknown_impact(task: &Task) -> Task {
 pub(super) fn wait_for_confirmation<F>(task: &Task) -> Option<Progress<F>> {
     let check = task.entry.volumes.as_ref()?;
     let unconfirmed_claims = unconfirmed(&check.lost, &task.terms.confirmed_losses);
-    if unconfirmed_claims == [UNKNOWN] {
+    if unconfirmed_claims.iter().any(|claim| claim == UNKNOWN) {
         let text = format!(
             "the volumes of the cluster cannot be listed, so it is not known which PVCs the wipe destroys. The controller's log says why. \
              To go on anyway, add {UNKNOWN} to spec.confirmDataLoss"

@@ -25,7 +25,7 @@ struct WithoutStep {
 const WITHOUT_STEP: [WithoutStep; 12] = [
     WithoutStep {
         source: "types",
-        remedy_in_message: "ServersUnreachable SnapshotMissing Stale UnmanagedNodes",
+        remedy_in_message: "ServersUnreachable SettingsKept SnapshotMissing Stale UnmanagedNodes",
         never_asks: "AwaitingPodNetwork ChangeFailed Cilium Complete EtcdHasLeader EtcdWiped \
             Failed FailedChecks FailedPatches Healthy InstallerFailed MachineOff MachinesNotReady \
             MainsPower NeedsManualAction NeedsReboot Overdue Ready Reconciling Removal Replaces \

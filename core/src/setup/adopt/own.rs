@@ -11,6 +11,7 @@ use crate::config::configuration::Objects;
 use crate::config::patch_text::contract_of;
 use crate::config::tested::TestedPatches;
 use ichor_crds::{PatchSecretRef, TalosCluster, TalosClusterSpec};
+use ichor_machineconfig::Merging;
 use ichor_machineconfig::{Config, Difference, Patch, Setting, derive, diff};
 use kube::ResourceExt;
 use std::collections::{BTreeSet, HashSet};
@@ -196,7 +197,11 @@ impl FileConverter<'_> {
                     unaffected += 1;
                 }
                 Ok(rendered) if already_runs_changes(&candidate.rendered, &rendered, running) => {
-                    settings.extend(derive(&candidate.rendered, &rendered));
+                    settings.extend(derive(
+                        &candidate.rendered,
+                        &rendered,
+                        Merging::of(contract_of(&objects.cluster.spec)),
+                    ));
                     objects.patches.extend(trial);
                     candidate.rendered = rendered;
                     matched.push(index);

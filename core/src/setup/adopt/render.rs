@@ -6,6 +6,7 @@ use crate::config::configuration::Objects;
 use crate::config::target::applies;
 use crate::config::tested::TestedPatches;
 use ichor_crds::{TalosCluster, TalosConfigPatch, TalosMachine};
+use ichor_machineconfig::Merging;
 use ichor_machineconfig::{
     Circumstances, Config, Patch, Protected, Setting, contract_of, derive, patch_text,
     protected_changes, sample,
@@ -168,7 +169,11 @@ impl<'a> Renderer<'a> {
         machine: &TalosMachine,
     ) -> Result<Vec<Setting>, Cause> {
         let (base, target) = self.base_and_running(cluster, member, machine)?;
-        Ok(derive(&base, &target))
+        Ok(derive(
+            &base,
+            &target,
+            Merging::of(contract_of(&cluster.spec)),
+        ))
     }
 
     /// Returns the render of a member without new patches, and the configuration that the member
@@ -274,12 +279,14 @@ fn forbidden_changes(
     base: &Config,
     running: &Config,
 ) -> Vec<&'static Protected> {
+    let merging = Merging::of(contract_of(&objects.cluster.spec));
     let object = patches::trial_patch(
         &objects.cluster,
         &objects.machine,
-        patch_text(&derive(base, running)),
+        patch_text(&derive(base, running, merging)),
     );
-    let Ok(trial) = Patch::parse(&object.spec.patch).and_then(|patch| patch.try_on(base)) else {
+    let Ok(trial) = Patch::parse(&object.spec.patch).and_then(|patch| patch.try_on(base, merging))
+    else {
         return protected_changes(base, running);
     };
     let forbidden = trial.forbidden(&Circumstances {

@@ -6,6 +6,7 @@
 
 use crate::config::credential::{Credential, CredentialKind, may_be_random};
 use ichor_crds::{PatchSecretRef, TalosConfigPatchSpec};
+use ichor_machineconfig::Merging;
 use ichor_machineconfig::{
     Allowed, Circumstances, Concealed, Patch, Secrecy, Setting, derive, sample,
 };
@@ -66,8 +67,9 @@ impl fmt::Display for Reason {
 /// inline. The file is stored with its comments, so the comments are checked too.
 pub(super) fn reason_for_file(text: &str, patch: &Patch, contract: &str) -> Option<Reason> {
     let settings = sample(contract, true).and_then(|base| {
-        let patched = patch.apply_skipping(base.clone()).ok()?;
-        Some(derive(&base, &patched))
+        let merging = Merging::of(contract);
+        let patched = patch.apply_skipping(base.clone(), merging).ok()?;
+        Some(derive(&base, &patched, merging))
     });
     let Some(settings) = settings else {
         return Some(Reason::Unknown);

@@ -38,7 +38,12 @@ fn member(number: u8, contract: &str, file: &str, patches: &[&str]) -> Member {
             serial: format!("S{number}"),
             macs: vec![format!("02:00:0a:05:00:{number:02x}")],
         },
-        talos_version: "v1.14.1".to_owned(),
+        talos_version: if contract == "v1.15" {
+            "v1.15.1"
+        } else {
+            "v1.14.1"
+        }
+        .to_owned(),
         image: BootImage {
             platform: Some("metal".to_owned()),
             secure_boot: Some(false),
@@ -491,7 +496,7 @@ fn record_0136_add_machine_blocks_what_the_spec_cannot_represent() {
         assert_eq!(reclaims.collect::<Vec<_>>(), [wipe]);
         let text = remedies.concat();
         assert!(text.contains("hand-written TalosConfigPatch"), "{text}");
-        let has_documents = ["v1.12", "v1.13", "v1.14"].contains(contract);
+        let has_documents = ["v1.12", "v1.13", "v1.14", "v1.15"].contains(contract);
         let names_them = text.contains("what Ichor rendered from the deleted TalosMachine");
         assert_eq!(names_them, has_documents, "{text}");
 
@@ -647,7 +652,7 @@ fn of_talos_1_15(number: u8, file: &str) -> Member {
 fn a_cluster_of_talosctl_1_15_keeps_its_format_for_new_machines() {
     let members = [of_talos_1_15(2, CP), of_talos_1_15(3, WORKER)];
     let plan = adopted(&members);
-    assert_eq!(plan.cluster.spec.version_contract.as_deref(), Some("v1.14"));
+    assert_eq!(plan.cluster.spec.version_contract.as_deref(), Some("v1.15"));
     let patches = plan.patches.iter().map(|it| it.with_text().spec.patch);
     assert!(!patches.collect::<String>().contains("EtcdCAConfig"));
     for (role, model) in ["controlplane", "worker"].into_iter().zip(&members) {

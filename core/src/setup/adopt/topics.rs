@@ -2,6 +2,8 @@
 //! decides whether machines that join later get the setting too.
 
 use ichor_machineconfig::Setting;
+use ichor_machineconfig::talos::kinds;
+pub(super) use ichor_machineconfig::talos::kinds::Reach;
 
 /// The topic of deletions, which remove default settings that the machines do not have.
 pub(super) const DELETIONS: &str = "without-defaults";
@@ -9,62 +11,29 @@ pub(super) const DELETIONS: &str = "without-defaults";
 /// one patch.
 pub(super) const LINKS: &str = "links";
 
-/// How widely a patch may apply a setting that all adopted machines, or all machines of a role,
-/// have. The variants are ordered from the narrowest to the widest.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Reach {
-    /// Only the machines that have the setting. On another machine, it would override the spec.
-    Own,
-    /// A whole role only if several machines have the setting, because it may describe the hardware
-    /// of one machine.
-    Hardware,
-    /// The roles that have the setting. If no worker is adopted, later workers do not get the
-    /// setting, because it may be meant only for control planes.
-    Role,
-    /// Every machine, including the later workers of a cluster that has none yet.
-    Cluster,
-}
-
-/// Each topic with its reach and its places. A place is a field of the main document, or a kind of
-/// document with an optional field. The first matching topic applies.
+/// The topics of single fields, each with its reach. The first matching topic applies. Other settings
+/// of a document have the topic in the row of its kind.
 #[rustfmt::skip]
-const TOPICS: [(&str, Reach, &[&str]); 22] = [
-    ("hostname", Reach::Own, &["machine.network.hostname", "machine.kubelet.extraArgs.hostname-override", "HostnameConfig"]),
+const TOPICS: [(&str, Reach, &[&str]); 19] = [
+    ("hostname", Reach::Own, &["machine.network.hostname", "machine.kubelet.extraArgs.hostname-override"]),
     ("install-disk", Reach::Own, &["machine.install.disk", "machine.install.diskSelector", "UnattendedInstallConfig.provisioning.diskSelector"]),
-    (LINKS, Reach::Hardware, &[
-        "machine.network.interfaces", "BGPInstanceConfig", "BlackholeRouteConfig", "BondConfig", "BridgeConfig", "DHCPv4Config", "DHCPv6Config",
-        "DummyLinkConfig", "EthernetConfig", "LinkAliasConfig", "LinkConfig", "MacVLANConfig", "NetworkLinkIngressConfig",
-        "RoutingRuleConfig", "VLANConfig", "VRFConfig", "VXLANConfig", "VethConfig", "WireguardConfig",
-    ]),
-    ("vip", Reach::Role, &["HCloudVIPConfig", "Layer2VIPConfig"]),
-    ("volumes", Reach::Hardware, &[
-        "machine.disks", "ExistingVolumeConfig", "ExternalVolumeConfig", "LVMLogicalVolumeConfig", "LVMVolumeGroupConfig", "RAIDArrayConfig",
-        "RawVolumeConfig", "SwapVolumeConfig", "UserVolumeConfig", "VolumeConfig",
-    ]),
+    (LINKS, Reach::Hardware, &["machine.network.interfaces"]),
+    ("volumes", Reach::Hardware, &["machine.disks"]),
     ("node-ip", Reach::Hardware, &["machine.kubelet.nodeIP", "machine.kubelet.extraArgs.node-ip", "machine.kubelet.extraArgs.provider-id", "KubeNodeConfig.nodeIP"]),
-    ("labels", Reach::Role, &["machine.nodeLabels", "machine.nodeAnnotations", "machine.nodeTaints", "KubeNodeConfig"]),
-    ("talos-api-access", Reach::Role, &["machine.features.kubernetesTalosAPIAccess", "KubeTalosAPIAccessConfig"]),
-    ("firewall", Reach::Role, &["NetworkDefaultActionConfig", "NetworkRuleConfig"]),
-    ("manifests", Reach::Role, &[
-        "cluster.inlineManifests", "cluster.extraManifests", "cluster.extraManifestHeaders", "KubeInlineManifestConfig", "KubeExternalManifestConfig",
-    ]),
-    ("api-server", Reach::Role, &[
-        "cluster.apiServer", "KubeAPIServerConfig", "KubeAdmissionControlConfig", "KubeAuditPolicyConfig", "KubeAuthenticationConfig", "KubeAuthorizerConfig",
-    ]),
-    ("etcd", Reach::Role, &["cluster.etcd", "EtcdMemberConfig"]),
+    ("labels", Reach::Role, &["machine.nodeLabels", "machine.nodeAnnotations", "machine.nodeTaints"]),
+    ("talos-api-access", Reach::Role, &["machine.features.kubernetesTalosAPIAccess"]),
+    ("manifests", Reach::Role, &["cluster.inlineManifests", "cluster.extraManifests", "cluster.extraManifestHeaders"]),
+    ("api-server", Reach::Role, &["cluster.apiServer"]),
+    ("etcd", Reach::Role, &["cluster.etcd"]),
     ("trustd", Reach::Role, &["machine.features.trustdCheckExtKeyUsage"]),
-    ("virtual-machines", Reach::Own, &["ContentLibraryConfig", "StoragePoolConfig", "VirtualMachineConfig"]),
-    ("static-pods", Reach::Role, &["machine.pods", "KubeStaticPodConfig"]),
+    ("static-pods", Reach::Role, &["machine.pods"]),
     ("cert-sans", Reach::Role, &["machine.certSANs"]),
-    ("registries", Reach::Cluster, &["machine.registries", "RegistryAuthConfig", "RegistryMirrorConfig", "RegistryTLSConfig"]),
-    ("dns", Reach::Cluster, &[
-        "machine.network.nameservers", "machine.network.searchDomains", "machine.network.disableSearchDomain", "machine.network.extraHostEntries",
-        "machine.features.hostDNS", "ResolverConfig", "StaticHostConfig",
-    ]),
-    ("kubelet", Reach::Cluster, &["machine.kubelet", "KubeletConfig", "KubeCredentialProviderConfig"]),
-    ("kubespan", Reach::Cluster, &["machine.network.kubespan", "KubeSpanConfig"]),
-    ("pod-network", Reach::Cluster, &["cluster.network", "KubeNetworkConfig"]),
-    ("cluster", Reach::Cluster, &["cluster.clusterName", "cluster.controlPlane", "cluster.discovery", "KubeClusterConfig", "KubePrismConfig"]),
+    ("registries", Reach::Cluster, &["machine.registries"]),
+    ("dns", Reach::Cluster, &["machine.network.nameservers", "machine.network.searchDomains", "machine.network.disableSearchDomain", "machine.network.extraHostEntries", "machine.features.hostDNS"]),
+    ("kubelet", Reach::Cluster, &["machine.kubelet"]),
+    ("kubespan", Reach::Cluster, &["machine.network.kubespan"]),
+    ("pod-network", Reach::Cluster, &["cluster.network"]),
+    ("cluster", Reach::Cluster, &["cluster.clusterName", "cluster.controlPlane", "cluster.discovery"]),
 ];
 
 /// What a setting is about.
@@ -74,8 +43,8 @@ pub(super) struct Topic {
     pub reach: Reach,
 }
 
-/// Returns the topic of a setting. A setting that [`TOPICS`] does not list gets a topic that is
-/// named after its field or its kind of document.
+/// Returns the topic of a setting. A field of the main document that [`TOPICS`] does not list gets
+/// a topic that is named after its section.
 pub(super) fn of(setting: &Setting) -> Topic {
     let listed = TOPICS
         .iter()
@@ -90,13 +59,10 @@ pub(super) fn of(setting: &Setting) -> Topic {
             (kebab_case(name), Reach::Role)
         }
         (_, "machine", Some(name)) => (kebab_case(name), Reach::Cluster),
-        (_, kind, _) => {
-            let kind = kind.trim_end_matches("Config");
-            match kind.strip_prefix("Kube") {
-                Some(component) => (kebab_case(component), Reach::Role),
-                None => (kebab_case(kind), Reach::Cluster),
-            }
-        }
+        (_, kind, _) => match kinds::of(kind) {
+            Some(row) => (row.topic.to_owned(), row.reach),
+            None => (kebab_case(kind), Reach::Cluster),
+        },
     };
     let is_command_line = overlaps(setting, "machine.install.extraKernelArgs");
     let value = setting.value();

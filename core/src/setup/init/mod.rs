@@ -5,6 +5,7 @@
 #[cfg(test)]
 mod tests;
 
+use crate::common::version::{Minor, numbers};
 use crate::config::claims::{Claim, Usage};
 use crate::config::disks::{self, Disk};
 use crate::config::image::{Source, first_installer};
@@ -33,6 +34,9 @@ pub struct State {
     pub bootstrap: Option<Sent>,
     /// Whether Ichor manages the cluster.
     pub finished: bool,
+    /// The version of Talos that the first run has taken from the machines, instead of the default.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub talos_version: Option<String>,
 }
 
 /// A machine whose fingerprint and disk a person has confirmed.
@@ -339,4 +343,13 @@ fn wait_for_join(name: &str) -> Step {
 
 fn has_timed_out(sent: &Sent, timeout: SignedDuration, now: Timestamp) -> bool {
     sent.at.0.duration_until(now) >= timeout
+}
+
+/// Returns the oldest of the versions that machines have booted, if it is of a later release than the
+/// cluster's. Without an installer image, they install what they have booted.
+pub fn newer_talos<'a>(booted: &[&'a str], cluster: &TalosClusterSpec) -> Option<&'a str> {
+    let oldest = booted.iter().min_by_key(|version| numbers(version))?;
+    let release = Minor::of(oldest).filter(|release| release.is_known_talos())?;
+    let is_newer = Some(release) > Minor::of(&cluster.talos_version);
+    (is_newer && cluster.install_image.is_none()).then_some(oldest)
 }

@@ -182,3 +182,21 @@ fn a_machine_installs_what_it_has_booted_unless_the_cluster_names_an_installer()
         assert_eq!(found, want, "{image} {named:?}");
     }
 }
+
+#[test]
+fn a_cluster_gets_the_newer_talos_that_all_its_machines_have_booted() {
+    for (booted, image, want) in [
+        (["v1.15.2", "v1.15.0"], None, Some("v1.15.0")),
+        (["v1.15.0", "v1.15.0"], Some("example.com/installer"), None),
+        (["v1.15.0", "v1.14.9"], None, None),
+        (["v1.15.0", ""], None, None),
+        (["v1.99.0", "v1.99.0"], None, None),
+    ] {
+        let cluster = json!({
+            "endpoint": "https://10.5.0.10:6443", "talosVersion": "v1.14.0", "kubernetesVersion": "v1.37.0",
+            "secretsBundleRef": {"name": "lab"}, "kubernetesAccess": "self", "installImage": image,
+        });
+        let cluster = serde_json::from_value(cluster).expect("a cluster");
+        assert_eq!(newer_talos(&booted, &cluster), want, "{booted:?}");
+    }
+}

@@ -1,7 +1,9 @@
 //! Decides when a patch may set a protected field after all [patches-keep-specs]
 //! [patches-keep-trust].
 
-use super::{HOSTNAME, NETWORK, Protected, Trial};
+use super::{Protected, Trial};
+use crate::talos::kinds::{self, Patches};
+use crate::talos::protected::{HOSTNAME, NETWORK};
 use ichor_crds::text::quoted;
 use ichor_crds::{TalosClusterSpec, TalosConfigPatchSpec};
 
@@ -40,7 +42,8 @@ impl Protected {
 
     /// Whether the field decides which Pods may use the Talos API.
     pub fn is_api_access(&self) -> bool {
-        self.kind == "KubeTalosAPIAccessConfig" || self.name() == "kubernetesTalosAPIAccess"
+        kinds::of(self.kind).is_some_and(|row| row.patches == Patches::WithBundle)
+            || self.name() == "kubernetesTalosAPIAccess"
     }
 }
 

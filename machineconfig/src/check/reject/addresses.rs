@@ -6,7 +6,9 @@
 
 use super::{Finding, shown};
 use crate::config::Document;
-use crate::settings::network::{LINKS, VIRTUAL, address, interface_name, interfaces, items};
+use crate::settings::network::{
+    address, interface_name, interfaces, is_link, is_virtual_address, items,
+};
 use ipnet::IpNet;
 use serde_json::Value;
 use std::net::IpAddr;
@@ -21,9 +23,9 @@ pub(super) fn check(document: &Document, is_worker: bool, found: &mut Vec<Findin
             found.push(Finding::invalid(format!("{place}{problem}")));
         }
     };
-    if LINKS.contains(&document.kind()) {
+    if is_link(document.kind()) {
         report(&document.id.prefix(), &document_problems(document.value()));
-    } else if VIRTUAL.contains(&document.kind()) && !document.name().is_some_and(is_ip) {
+    } else if is_virtual_address(document.kind()) && !document.name().is_some_and(is_ip) {
         let problem = "name must be the virtual IP address, without a prefix length";
         report(&document.id.prefix(), &[problem]);
     }

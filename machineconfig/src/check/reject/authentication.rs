@@ -6,7 +6,7 @@ use crate::config::Document;
 use crate::settings::network::items;
 
 /// Reports conditions for anonymous requests while those requests are disabled. This happens if a
-/// patch only sets `enabled: false`: Ichor merges the field, so the default conditions remain.
+/// patch only sets `enabled: false`: before contract v1.15, Ichor merges the field, so the default conditions remain.
 pub(super) fn check(document: &Document, found: &mut Vec<Finding>) {
     let anonymous = &document.value()["configuration"]["anonymous"];
     if document.kind() == "KubeAuthenticationConfig"

@@ -7,7 +7,7 @@
 use super::{Finding, VARIABLE, Weight};
 use crate::config::Document;
 use crate::settings::network::items;
-use crate::talos::effects::CRI_FILE;
+use crate::talos::kinds::effects::CRI_FILE;
 use crate::talos::schema::MAIN;
 use serde_json::Value;
 

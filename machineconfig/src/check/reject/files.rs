@@ -8,7 +8,7 @@ use super::{Finding, Weight, shown};
 use crate::Allowed;
 use crate::config::{Config, Document};
 use crate::settings::network::items;
-use crate::talos::effects::CRI_FILE;
+use crate::talos::kinds::effects::CRI_FILE;
 
 const STATIC_POD_DIRECTORY: &str = "/etc/kubernetes/manifests";
 

@@ -6,11 +6,13 @@
 //! because a newer Talos may know more fields than Ichor.
 
 use super::{Finding, VARIABLE, Weight, printable};
+use crate::Allowed;
 use crate::config::Document;
 use crate::parse::decode::{below, decode};
+use crate::parse::leaf;
+use crate::parse::spelling;
 use crate::parse::yaml::Node;
 use crate::talos::schema::{self, KUBELET, MAIN, Type};
-use crate::{Allowed, parse::leaf, parse::spelling};
 use serde_json::Value;
 
 /// Maximum number of findings in one document. The limit bounds the work, because each spelling

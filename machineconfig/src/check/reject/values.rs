@@ -1,4 +1,4 @@
-//! Finds single values that Talos cannot parse, or that its validator rejects.
+//! Finds single values that Talos's validator rejects.
 //!
 //! The findings refuse no change, because a newer Talos may accept more. They never quote a value,
 //! which may be secret.
@@ -17,7 +17,7 @@ use crate::settings::network::items;
 use serde_json::Value;
 
 /// Maximum number of findings in one document, because a list may have thousands of wrong items.
-const PROBLEMS_MAX: usize = 16;
+pub(super) const PROBLEMS_MAX: usize = 16;
 
 /// The kinds that Talos parses, but does not validate, if they have `enabled: false`.
 const OPTIONAL_COMPONENTS: [&str; 3] = [
@@ -30,9 +30,8 @@ pub(super) fn check(document: &Document, allowed: &Allowed, found: &mut Vec<Find
     let kind = document.kind();
     let is_disabled = OPTIONAL_COMPONENTS.contains(&kind) && document.value()["enabled"] == false;
     let validated = if is_disabled { &[] } else { table::VALIDATED };
-    let rules = table::PARSED
+    let rules = validated
         .iter()
-        .chain(validated)
         .filter(|(kinds, _)| kinds.contains(&kind))
         .flat_map(|(_, rules)| *rules);
     let prefix = document.id.prefix();
@@ -70,19 +69,19 @@ fn values_at<'a>(document: &'a Value, pattern: &str, prefix: &str) -> Vec<(Strin
     selected
 }
 
-fn has_variable(value: &Value) -> bool {
+pub(super) fn has_variable(value: &Value) -> bool {
     value.as_str().is_some_and(|text| text.contains(VARIABLE))
 }
 
 #[cfg(test)]
 mod tests {
-    use super::table::{PARSED, VALIDATED};
+    use super::table::VALIDATED;
     use crate::talos::schema::{self, Type};
 
     /// A misspelled name would never match, or would always be missing.
     #[test]
     fn every_kind_and_field_of_the_tables_exists() {
-        for (kinds, rules) in PARSED.iter().chain(VALIDATED) {
+        for (kinds, rules) in VALIDATED {
             for kind in *kinds {
                 for (pattern, _) in *rules {
                     let mut ty = &schema::kind(kind).expect(kind).ty;

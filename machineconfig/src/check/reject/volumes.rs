@@ -4,7 +4,6 @@
 //! `v1alpha1_validation.go`.
 
 use super::{Finding, Weight, at};
-use crate::Allowed;
 use crate::config::Document;
 use crate::parse::leaf::{bytes, is_percentage};
 use crate::settings::network::items;
@@ -36,7 +35,7 @@ const PROVISIONING: [&str; 4] = [
     "provisioning.grow",
 ];
 
-pub(super) fn check(document: &Document, allowed: &Allowed, found: &mut Vec<Finding>) {
+pub(super) fn check(document: &Document, found: &mut Vec<Finding>) {
     let mut volume = VolumeCheck { document, found };
     match document.kind() {
         MAIN => {
@@ -45,7 +44,7 @@ pub(super) fn check(document: &Document, allowed: &Allowed, found: &mut Vec<Find
         }
         "VolumeConfig" => volume.check_system_volume(),
         "UserVolumeConfig" | "RawVolumeConfig" | "SwapVolumeConfig" => {
-            volume.check_named_volume(allowed);
+            volume.check_named_volume();
         }
         _ => {}
     }
@@ -95,25 +94,23 @@ impl<'a> VolumeCheck<'a> {
         self.check_encryption();
     }
 
-    fn check_named_volume(&mut self, allowed: &Allowed) {
+    fn check_named_volume(&mut self) {
         let name = self.text("name");
         let is_allowed = |letter: char| letter.is_ascii_alphanumeric() || letter == '-';
         if !(1..=NAME_MAX).contains(&name.len()) || !name.chars().all(is_allowed) {
             let problem = format!("must be 1 to {NAME_MAX} letters, digits and dashes");
             self.report_invalid("name", &problem);
         }
-        let [selector, limits @ .., grow] = PROVISIONING;
+        let [selector, limits @ .., _] = PROVISIONING;
         match self.text("volumeType") {
             "directory" => {
                 self.forbid(&PROVISIONING, "for a directory");
                 self.forbid(&["encryption.provider"], "for a directory");
                 return;
             }
-            "tmpfs" => return self.forbid_unless_allowed("volumeType", "to be tmpfs", allowed),
-            "disk" => {
-                self.forbid(&limits, "for a whole disk");
-                self.forbid_unless_allowed(grow, "for a whole disk", allowed);
-            }
+            // Talos's dry run has the rules for this type.
+            "tmpfs" => return,
+            "disk" => self.forbid(&limits, "for a whole disk"),
             _ if !self.has(MIN_SIZE) && !self.has(MAX_SIZE) => {
                 self.report_incomplete("provisioning", "requires minSize, maxSize or both");
             }
@@ -122,23 +119,10 @@ impl<'a> VolumeCheck<'a> {
         if !self.has(selector) {
             self.report_incomplete(
                 selector,
-                "is required, and each patch of the volume must repeat it",
+                "is required. Before contract v1.15, each patch of the volume must repeat it",
             );
         }
         self.check_encryption();
-    }
-
-    /// Reports a field that only Talos 1.15 or later may accept, unless the patch explicitly allows
-    /// the field [name-unknown-settings].
-    fn forbid_unless_allowed(&mut self, field: &str, case: &str, allowed: &Allowed) {
-        let name = format!("{}.{field}", self.document.kind());
-        if self.has(field) && !allowed.has(&name) {
-            let problem = format!(
-                "is not allowed {case} before Talos 1.15; remove it, or add {name} to the annotation {}",
-                ichor_crds::ALLOW_UNKNOWN
-            );
-            self.report_invalid(field, &problem);
-        }
     }
 
     fn check_sizes(&mut self) {

@@ -3,7 +3,8 @@
 use super::{Place, is_blank};
 use crate::compare::conceal::{Concealed, HIDDEN};
 use crate::config::{Config, Id};
-use serde_json::Value;
+use crate::talos::schema::{Leaf, Type};
+use serde_json::{Value, json};
 
 impl Concealed {
     /// Returns the documents of `config`, with `(hidden)` for each value that [`Self::diff`] hides.
@@ -28,8 +29,45 @@ impl Concealed {
         documents.collect()
     }
 
+    /// Whether a status may show the value at a path of a document.
+    pub(crate) fn shows_setting(&self, document: &Id, path: &[String], value: &Value) -> bool {
+        let nest = |value, key: &String| json!({key: value});
+        let whole = path.iter().rev().fold(value.clone(), nest);
+        self.shows_whole(&whole, &Place::of(document))
+    }
+
+    fn shows_whole(&self, value: &Value, place: &Place) -> bool {
+        let holds_no_secret = |key: &str| {
+            let is_header = place.path.is_empty() && Id::FIELDS.contains(&key);
+            is_header
+                || matches!(
+                    place
+                        .ty
+                        .and_then(|ty| ty.exact_field(key))
+                        .map(Type::without_pointer),
+                    Some(Type::Enum(_) | Type::Leaf(Leaf::ByteSize | Leaf::Duration | Leaf::Size))
+                )
+        };
+        match value {
+            Value::Array(items) => {
+                let mut items = items.iter().enumerate();
+                items.all(|(index, item)| self.shows_whole(item, &place.item(index)))
+            }
+            Value::Object(fields) => {
+                let shows = |(key, field): (&String, &Value)| {
+                    holds_no_secret(key)
+                        || (!self.is_stray_key(key) && self.shows_whole(field, &place.field(key)))
+                };
+                !place.is_opaque() && fields.iter().all(shows)
+            }
+            Value::String(_) | Value::Number(_) => is_blank(value) || place.shows(value, self),
+            Value::Null | Value::Bool(_) => true,
+        }
+    }
+
     fn mask_value(&self, value: &mut Value, public: Option<&Value>, place: &Place) {
         match value {
+            Value::Object(_) if place.is_opaque() => *value = HIDDEN.into(),
             Value::Array(items) => {
                 for (index, item) in items.iter_mut().enumerate() {
                     let public = public.and_then(|list| list.get(index));

@@ -1,7 +1,8 @@
 //! Compares kernel modules by name, and files by path [compare-by-meaning].
 
 use super::{Comparison, Place};
-use crate::{compare::lists, talos::effects};
+use crate::compare::lists;
+use crate::talos::kinds::effects;
 use serde_json::Value;
 use std::collections::HashSet;
 
@@ -61,7 +62,7 @@ impl Comparison<'_> {
         self.compare(old, new, place);
         for difference in self.found.iter_mut().skip(start) {
             difference.note = (!notes.is_empty()).then(|| notes.join(", "));
-            difference.is_live_since_1_14 = effects::is_live_file(old, new);
+            difference.live_since = effects::file_live_since(old, new);
         }
     }
 }

@@ -1,40 +1,28 @@
-//! Finds settings that several patches write, and for which Ichor's merge gives another result than
-//! Talos's patcher [patch-like-talos].
+//! Finds settings in which the merge of an older contract loses or doubles a value that Talos's
+//! patcher gets right [patch-like-talos].
 //!
 //! Running machines have Ichor's result, so the render cannot change [same-input-same-bytes].
-//! Instead, a write that adds such a conflict is refused. The merge of one patch with the generated
-//! configuration is no conflict, because it keeps safe defaults such as `anonymous`.
+//! Instead, a write that adds such a conflict is refused.
 
-use super::{Form, RankedPatch, Step, take_step};
-use crate::config::{Document, Id};
-use crate::merge::merged::fields_in_document;
-use crate::settings::sample::default_config;
-use crate::talos::schema;
+use super::differences::{Place, applied, differing_places, value_at};
+use super::{Form, RankedPatch, Step};
+use crate::config::{Config, Document, Id};
+use crate::merge::values::is_zero;
+use crate::talos::schema::{Merging, Type};
 use ichor_crds::text::bounded;
 use serde_json::Value;
+use std::cell::LazyCell;
 use std::collections::HashMap;
 use std::fmt;
 
-/// The settings in which a zero or an empty string replaces an earlier value in Talos, but not in
-/// Ichor. They are pointers in Talos's `pkg/machinery/config/types`. Ichor has their types from
-/// Talos's JSON schema, which does not show that.
-const POINTERS: [(&str, &str); 6] = [
-    ("BondConfig", "primary"),
-    ("ContainerConfig", "runAs.gid"),
-    ("ContainerConfig", "runAs.uid"),
-    ("KubeAPIServerConfig", "apiPort"),
-    ("LVMLogicalVolumeConfig", "mirrors"),
-    ("LVMLogicalVolumeConfig", "stripes"),
-];
-
-/// A setting whose value differs from Talos's result, because several patches write it. The text
-/// names the remedy, and has no values.
+/// A setting whose value differs from Talos's result. The text names the remedy, and has no values.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MergeConflict {
     document: Id,
-    setting: &'static str,
+    setting: Vec<String>,
     cause: Cause,
-    /// The names of at least two patches, in the order in which they are applied.
+    /// The names of the patches, in the order in which they are applied. If there is only one, the
+    /// earlier value is generated.
     patches: Vec<String>,
 }
 
@@ -42,8 +30,10 @@ pub struct MergeConflict {
 enum Cause {
     /// Ichor merges the values, where Talos keeps only the last.
     Merged,
-    /// Ichor ignores the zero in the last patch.
-    Zero,
+    /// Ichor ignores the value in the last patch, such as a zero.
+    Ignored,
+    /// Ichor drops the value, because the last patch does not repeat it.
+    Dropped,
 }
 
 /// The steps of one patch that concern one document.
@@ -52,84 +42,107 @@ struct Edit<'a> {
     steps: Vec<&'a Step>,
 }
 
+/// The patches of one document.
+struct History<'a> {
+    merging: Merging,
+    /// The generated document, if there is one.
+    base: Vec<Document>,
+    edits: Vec<Edit<'a>>,
+}
+
 /// Returns the conflicts among the patches of a machine, which may be given in any order.
+/// `unpatched` renders the machine without them, and is called only if that is needed.
 pub fn merge_conflicts(
     contract: &str,
-    control_plane: bool,
+    unpatched: impl FnOnce() -> Option<Config>,
     patches: &[RankedPatch<'_>],
 ) -> Vec<MergeConflict> {
-    let generated = schema::minor(contract).and_then(|minor| default_config(minor, control_plane));
+    let merging = Merging::of(contract);
+    if merging == Merging::TALOSCTL {
+        return Vec::new();
+    }
+    let generated = LazyCell::new(unpatched);
     let mut conflicts = Vec::new();
-    for (id, edits) in edits_by_document(patches) {
-        if edits.len() < 2 {
-            continue;
-        }
-        let base: Vec<Document> = generated
-            .iter()
-            .flat_map(|config| config.documents())
+    // The main document merges alike under all rules.
+    for (id, edits) in edits_by_document(patches)
+        .into_iter()
+        .filter(|(id, _)| !id.is_main())
+    {
+        let documents = generated.iter().flat_map(Config::documents);
+        let base = documents
             .filter(|document| document.id == *id)
             .cloned()
             .collect();
-        let mut report = |setting, cause, patches: Option<Vec<&str>>| {
-            if let Some(patches) = patches.filter(|patches| patches.len() > 1) {
-                conflicts.push(MergeConflict {
-                    document: id.clone(),
-                    setting,
-                    cause,
-                    patches: patches.into_iter().map(str::to_owned).collect(),
-                });
+        conflicts.extend(
+            History {
+                merging,
+                base,
+                edits,
             }
-        };
-        let mut fields: Vec<_> = edits.iter().flat_map(Edit::merged_fields).collect();
-        fields.sort_unstable();
-        fields.dedup();
-        for field in fields {
-            report(field, Cause::Merged, merged_patches(&base, &edits, field));
-        }
-        for (kind, setting) in POINTERS {
-            if kind == id.kind {
-                report(setting, Cause::Zero, lost_zero(&base, &edits, setting));
-            }
-        }
+            .conflicts(id)
+            .unwrap_or_default(),
+        );
     }
-    conflicts.sort_by_cached_key(|conflict| (conflict.document.to_string(), conflict.setting));
+    conflicts
+        .sort_by_cached_key(|conflict| (conflict.document.to_string(), conflict.setting.clone()));
     conflicts
 }
 
 impl MergeConflict {
-    /// Whether `old` had this conflict with at least as many patches. The names do not count, so
+    /// Whether a write may not add the conflict. One patch may merge into a generated value, because
+    /// that keeps safe defaults such as `anonymous`.
+    pub fn is_refused(&self) -> bool {
+        self.cause != Cause::Merged || self.patches.len() > 1
+    }
+
+    /// Whether `old` had this conflict with at least as many patches. For a refusal, the names do not count, so
     /// that the patches of a stored conflict can be renamed and reordered [old-defects-may-stay].
     pub fn is_among(&self, old: &[Self]) -> bool {
         old.iter().any(|old| {
             old.document == self.document
                 && old.setting == self.setting
                 && old.patches.len() >= self.patches.len()
+                && (self.is_refused() || old.patches == self.patches)
         })
     }
 }
 
 impl fmt::Display for MergeConflict {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Some((last, [.., earlier])) = self.patches.split_last() else {
+        let Some((last, earlier)) = self.patches.split_last() else {
             return Ok(());
         };
         let document = bounded(&self.document.to_string(), 64);
-        let setting = self.setting;
-        let field = top_field(setting);
+        let setting = bounded(&self.setting.join("."), 128);
+        let field = match self.cause {
+            // A zero takes effect only in a parent that is new.
+            Cause::Ignored => bounded(&parent_of(&self.setting).join("."), 128),
+            Cause::Merged | Cause::Dropped => setting.clone(),
+        };
+        let problem = match (self.cause, earlier.last()) {
+            (Cause::Dropped, _) => {
+                return write!(
+                    f,
+                    "TalosConfigPatch {last} would drop {setting} of {document}, although Talos keeps it. Repeat the setting in {last}"
+                );
+            }
+            (Cause::Merged | Cause::Ignored, None) => {
+                return write!(
+                    f,
+                    "{document}: Ichor merges {field} with its earlier value, where Talos replaces it. For the same result, write the whole value, and put a document with {field}: {{$patch: delete}} before it"
+                );
+            }
+            (Cause::Merged, Some(_)) => {
+                "Talos would replace the value, but Ichor merges it".to_owned()
+            }
+            (Cause::Ignored, Some(_)) => {
+                format!("Talos would use the last {setting}, but Ichor ignores it")
+            }
+        };
         write!(
             f,
-            "TalosConfigPatches {earlier} and {last} both set {field} of {document}. "
-        )?;
-        match self.cause {
-            Cause::Merged => f.write_str("Talos would replace the value, but Ichor merges it")?,
-            Cause::Zero => write!(
-                f,
-                "Talos would use the zero or empty {setting}, but Ichor ignores it"
-            )?,
-        }
-        write!(
-            f,
-            ". Set {field} in only one patch, or start {last} with a document that has {field}: {{$patch: delete}}, and then write the whole value"
+            "TalosConfigPatches {} and {last} both set {field} of {document}. {problem}. Set {field} in only one patch, or start {last} with a document that has {field}: {{$patch: delete}}, and then write the whole value",
+            earlier.last().map_or_default(String::as_str)
         )?;
         if self.document.kind == "KubeAuthenticationConfig" {
             f.write_str(", including anonymous with its conditions")?;
@@ -162,66 +175,107 @@ fn edits_by_document<'a>(patches: &[RankedPatch<'a>]) -> HashMap<&'a Id, Vec<Edi
     documents
 }
 
-/// Returns the patches whose values are mixed in a merged field. Returns `None` if a patch does not
-/// apply, which the render reports.
-///
-/// Equal values count once. A renamed patch exists twice for a moment, and must not be refused for
-/// that [whole-commits].
-fn merged_patches<'a>(base: &[Document], edits: &[Edit<'a>], field: &str) -> Option<Vec<&'a str>> {
-    let mut merged = base.to_vec();
-    // The document without the values of the patches so far. Their deletions are applied to it.
-    let mut unset = base.to_vec();
-    let mut mixed: Vec<(&str, Option<Value>)> = Vec::new();
-    for edit in edits {
-        apply(&mut merged, edit.steps.iter().copied())?;
-        let mut alone = unset.clone();
-        apply(&mut alone, edit.steps.iter().copied())?;
-        apply(&mut unset, edit.deletions())?;
-        let own = value(&alone, field);
-        if value(&merged, field) == own {
-            mixed.clear();
-        }
-        let is_copy = mixed.iter().any(|(_, other)| other.as_ref() == own);
-        if !is_copy && edit.merged_fields().any(|name| name == field) {
-            mixed.push((edit.patch, own.cloned()));
-        }
+impl<'a> History<'a> {
+    /// Returns `None` if the document is deleted, or if a patch does not apply.
+    fn conflicts(&self, id: &Id) -> Option<Vec<MergeConflict>> {
+        let result = |merging| {
+            let steps = self
+                .edits
+                .iter()
+                .flat_map(|edit| edit.steps.iter().copied());
+            applied(&self.base, steps, merging)?.pop()
+        };
+        let ours = result(self.merging)?;
+        let theirs = result(Merging::TALOSCTL)?;
+        let conflicts = differing_places(&ours, &theirs)
+            .into_iter()
+            .filter_map(|place| {
+                let (cause, patches) = if place.is_whole {
+                    (Cause::Merged, self.mixed_patches(&place.path)?)
+                } else {
+                    value_at(&theirs, &place.path)?;
+                    self.loss(&place, value_at(&ours, &place.path))?
+                };
+                Some(MergeConflict {
+                    document: id.clone(),
+                    setting: place.path,
+                    cause,
+                    patches: patches.into_iter().map(str::to_owned).collect(),
+                })
+            });
+        Some(
+            conflicts
+                .filter(|conflict| !conflict.patches.is_empty())
+                .collect(),
+        )
     }
-    Some(mixed.into_iter().map(|(patch, _)| patch).collect())
-}
 
-/// Returns the patch whose zero has no effect, after the earlier patch that causes this.
-fn lost_zero<'a>(base: &[Document], edits: &[Edit<'a>], setting: &str) -> Option<Vec<&'a str>> {
-    let field = top_field(setting);
-    let mut merged = base.to_vec();
-    let mut earlier = None;
-    let mut conflict = None;
-    for edit in edits {
-        let before = value(&merged, setting).cloned();
-        apply(&mut merged, edit.steps.iter().copied())?;
-        let result = value(&merged, setting);
-        let written = edit.written(setting);
-        // In `runAs`, a missing ID means the user of the image, and not root. At the top of a
-        // document, Ichor's merge cannot write a zero, so a missing value is the best result.
-        let is_dropped = result.is_none() && field == setting;
-        if written.is_some_and(is_zero) && result != written && !is_dropped {
-            conflict = earlier.map(|earlier| vec![earlier, edit.patch]);
-            continue;
+    /// Returns the patches whose values are mixed in a setting.
+    ///
+    /// Equal values count once. A renamed patch exists twice for a moment, and must not be refused for
+    /// that [whole-commits].
+    fn mixed_patches(&self, setting: &[String]) -> Option<Vec<&'a str>> {
+        let value = |documents: &[Document]| value_at(documents.first()?, setting).cloned();
+        let mut merged = self.base.clone();
+        // The document without the values of the patches so far. Their deletions are applied to it.
+        let mut unset = self.base.clone();
+        let mut mixed: Vec<(&str, Option<Value>)> = Vec::new();
+        for edit in &self.edits {
+            merged = applied(&merged, edit.steps.iter().copied(), self.merging)?;
+            let own = value(&applied(&unset, edit.steps.iter().copied(), self.merging)?);
+            unset = applied(&unset, edit.deletions(), self.merging)?;
+            if value(&merged) == own {
+                mixed.clear();
+            }
+            let is_copy = mixed.iter().any(|(_, other)| *other == own);
+            // Talos replaces nothing with an empty map.
+            let writes = edit
+                .written(setting)
+                .is_some_and(|value| !is_zero(&Type::Object, value));
+            if !is_copy && writes {
+                mixed.push((edit.patch, own));
+            }
         }
-        if written.is_some() || result != before.as_ref() || value(&merged, field).is_none() {
-            conflict = None;
-        }
-        if edit.written(field).is_some() {
-            earlier = Some(edit.patch);
-        }
+        Some(mixed.into_iter().map(|(patch, _)| patch).collect())
     }
-    conflict
+
+    /// Returns how the value is lost that Talos has in a place, with the patches that cause this.
+    /// `ours` is the result of the contract. It is no loss if that is what the last patch writes.
+    fn loss(&self, place: &Place, ours: Option<&Value>) -> Option<(Cause, Vec<&'a str>)> {
+        let last_writer = |edits: &[Edit<'a>], path: &[String]| {
+            edits.iter().rposition(|edit| edit.written(path).is_some())
+        };
+        let writer = last_writer(&self.edits, &place.path);
+        let written = writer.and_then(|index| self.edits[index].written(&place.path));
+        if ours.is_some() && ours == written {
+            return None;
+        }
+        let is_empty = written.is_some_and(|value| is_zero(place.ty.without_pointer(), value));
+        if let Some(writer) = writer.filter(|_| ours.is_some() || is_empty) {
+            // At the top of a document, the merge cannot write a zero, so a missing value is the
+            // best result. Below it, a missing `runAs.uid` means the user of the image, and not root.
+            if ours.is_none() && (place.path.len() == 1 || !matches!(place.ty, Type::Pointer(_))) {
+                return None;
+            }
+            let earlier = last_writer(&self.edits[..writer], parent_of(&place.path))?;
+            return Some((
+                Cause::Ignored,
+                vec![self.edits[earlier].patch, self.edits[writer].patch],
+            ));
+        }
+        // The writer itself may drop the value, in a second document.
+        let later = self.edits.iter().skip(writer.map_or(0, |index| index + 1));
+        let mut culprits = later.chain(writer.map(|index| &self.edits[index]));
+        let culprit = culprits.find(|edit| edit.documents().next().is_some())?;
+        Some((Cause::Dropped, vec![culprit.patch]))
+    }
 }
 
 impl<'a> Edit<'a> {
     fn documents(&self) -> impl Iterator<Item = &'a Document> {
         self.steps.iter().filter_map(|step| match step {
             Step::Merge(document) => Some(document),
-            Step::Delete(..) | Step::Clear(..) => None,
+            Step::Delete(..) => None,
         })
     }
 
@@ -232,39 +286,18 @@ impl<'a> Edit<'a> {
             .filter(|step| matches!(step, Step::Delete(..)))
     }
 
-    fn merged_fields(&self) -> impl Iterator<Item = &'static str> {
-        self.documents()
-            .flat_map(fields_in_document)
-            .map(|field| field.name)
-    }
-
     /// Returns the last value that the patch writes for a setting.
-    fn written(&self, setting: &str) -> Option<&'a Value> {
+    fn written(&self, setting: &[String]) -> Option<&'a Value> {
         self.documents()
-            .filter_map(|document| value(std::slice::from_ref(document), setting))
+            .filter_map(|document| value_at(document, setting))
             .last()
     }
 }
 
-fn apply<'a>(documents: &mut Vec<Document>, steps: impl Iterator<Item = &'a Step>) -> Option<()> {
-    for step in steps {
-        take_step(step, documents, &mut Vec::new()).ok()?;
+/// Returns the path of a setting's parent, or the setting itself at the top of a document.
+fn parent_of(setting: &[String]) -> &[String] {
+    match setting {
+        [parent @ .., _] if !parent.is_empty() => parent,
+        top => top,
     }
-    Some(())
-}
-
-/// Returns the value at a dotted path. `documents` has one document, or none if it does not exist.
-fn value<'a>(documents: &'a [Document], setting: &str) -> Option<&'a Value> {
-    setting
-        .split('.')
-        .try_fold(&documents.first()?.value, |value, key| value.get(key))
-        .filter(|value| !value.is_null())
-}
-
-fn top_field(setting: &str) -> &str {
-    setting.split_once('.').map_or(setting, |(field, _)| field)
-}
-
-fn is_zero(value: &Value) -> bool {
-    value.as_u64() == Some(0) || value.as_str() == Some("")
 }

@@ -27,7 +27,7 @@ impl Written {
                     let settings = fields.filter(|(key, _)| !Id::FIELDS.contains(&key.as_str()));
                     self.add_fields(ty, settings, &document.id.prefix())
                 }
-                Step::Delete(..) | Step::Clear(..) => true,
+                Step::Delete(..) => true,
             };
         }
         overrides
@@ -55,13 +55,13 @@ impl Written {
     }
 }
 
-/// Whether a patch replaces the whole value of a field.
+/// Whether a patch replaces the whole value of a field, under any contract.
 fn is_replaced(parent: &Type, key: &str) -> bool {
     match parent {
         Type::Pointer(inner) => is_replaced(inner, key),
         Type::Struct(name) => schema::fields(name)
             .get(key)
-            .is_some_and(|field| field.replace),
+            .is_some_and(|field| field.exact.as_ref().is_some_and(|exact| exact.replace)),
         _ => false,
     }
 }

@@ -158,7 +158,7 @@ spec:
                 - name
                 type: object
               confirmDataLoss:
-                description: "For an operation that wipes: the PVCs whose last copy it may destroy, as NAMESPACE/NAME, or \"*\" for all. The operation waits until you have listed all such PVCs. With the entry \"unknown\", it continues even if Ichor cannot read the cluster's PVCs. Changing the list requires the RBAC verb \"wipe\"."
+                description: "For an operation that wipes: the PVCs whose last copy it may destroy, as NAMESPACE/NAME, and the disks of virtual machines, as vm:NAME/DISK, or \"*\" for all. The operation waits until you have listed all such PVCs. With the entry \"unknown\", it continues even if Ichor cannot read the cluster's PVCs. Changing the list requires the RBAC verb \"wipe\"."
                 items:
                   maxLength: 317
                   minLength: 1

@@ -39,7 +39,8 @@ mod tests {
     #[test]
     fn an_expired_talosconfig_is_named_or_replaced_by_the_bundle() {
         let now = clock::now();
-        let created = ichor_certs::bundle::create(now).expect("a bundle");
+        let created =
+            ichor_certs::bundle::create(ichor_certs::bundle::CaKeys::P384, now).expect("a bundle");
         let bundle = created.as_str();
         let own = credential_from_bundle(bundle, now).expect("a credential");
         for given in [None, Some(bundle)] {

@@ -119,7 +119,7 @@ async fn move_into_secret(
     exported: &[Secret],
 ) -> Result<Option<Secret>> {
     let text = object["spec"]["patch"].as_str().unwrap_or_default();
-    if Credential::first_in(text).is_none() {
+    if !Credential::may_be_in(text) {
         return Ok(None);
     }
     let spec = TalosConfigPatchSpec::deserialize(&object["spec"])

@@ -1,10 +1,10 @@
 //! The state folder of `ichor init`. It holds the secrets bundle, and records which machines the
 //! user has confirmed and which calls were sent to them.
 
+use crate::actions::api::bundle::new_bundle;
 use crate::actions::files::folder::StateFolder;
-use crate::runtime::clock;
 use anyhow::{Context as _, Result, ensure};
-use ichor_certs::bundle::{self, SecretsBundle};
+use ichor_certs::bundle::SecretsBundle;
 use ichor_core::setup::init::State;
 use ichor_machineconfig::Secrets;
 use std::path::{Path, PathBuf};
@@ -35,7 +35,7 @@ impl Folder {
 
     /// Reads the state and the keys. If the folder has no keys, creates them in memory, but only if
     /// no machine has been sent a configuration yet.
-    pub fn read(&self) -> Result<(State, Keys)> {
+    pub fn read(&self, talos_version: &str) -> Result<(State, Keys)> {
         let bundle = self.bundle_path();
         let shown_path = bundle.display();
         let state = self.0.json::<State>(STATE_FILE)?;
@@ -51,7 +51,9 @@ impl Folder {
         );
         let text = match stored_bundle {
             Some(text) => text,
-            None => bundle::create(clock::now())?.to_string(),
+            None => {
+                new_bundle(state.talos_version.as_deref().unwrap_or(talos_version))?.to_string()
+            }
         };
         let unusable = || format!("{shown_path} cannot be used");
         let keys = Keys {

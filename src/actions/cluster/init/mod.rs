@@ -51,6 +51,8 @@ pub struct Request {
     /// The name and settings of the cluster. This object is only used to render the configurations.
     /// The TalosCluster that is stored later comes from the adoption.
     pub cluster: TalosCluster,
+    /// Whether the user has chosen the cluster's version of Talos. Otherwise, the machines may raise it.
+    pub has_talos_version: bool,
     /// The machines of the cluster. The first control plane bootstraps etcd.
     pub machines: Vec<MachineRequest>,
     /// The patches for the machine configurations.
@@ -104,11 +106,17 @@ struct PlannedMachine {
 
 impl Init {
     /// Checks the request, and opens its state folder.
-    pub fn open(request: Request) -> Result<Self> {
+    pub fn open(mut request: Request) -> Result<Self> {
         let errors = request.errors();
         ensure!(errors.is_empty(), "{}", errors.join("\n"));
         let folder = Folder::open(&request.folder)?;
-        let (state, keys) = folder.read()?;
+        let (state, keys) = folder.read(&request.cluster.spec.talos_version)?;
+        if !request.has_talos_version
+            && let Some(version) = &state.talos_version
+        {
+            request.cluster.spec.talos_version.clone_from(version);
+        }
+
         let dialer = Dialer::new(DialerOptions {
             allow_local_addresses: request.allow_local_addresses,
             ..DialerOptions::new(Arc::new(clock::now))
@@ -126,6 +134,11 @@ impl Init {
     /// Whether an earlier run has completed the cluster.
     pub(crate) fn is_finished(&self) -> bool {
         self.state.finished
+    }
+
+    /// Returns the cluster's version of Talos, which is final after [`Self::plan`].
+    pub fn talos_version(&self) -> &str {
+        &self.request.cluster.spec.talos_version
     }
 
     /// Returns the path of the secrets bundle.

@@ -17,7 +17,7 @@ use ichor_core::config::fleet::Fleet;
 use ichor_core::config::image::check_first;
 use ichor_core::machines::is_same;
 use ichor_core::setup::discovery::{self, Decision, Incumbent, Place, Sighting};
-use ichor_core::setup::init::{Member, install_image, moves_to};
+use ichor_core::setup::init::{Member, install_image, moves_to, newer_talos};
 use ichor_crds::{NodeAddress, TalosMachine};
 use ichor_machineconfig::Config;
 use kube::ResourceExt as _;
@@ -49,6 +49,7 @@ impl Init {
                 .map(|request| probe_with_retries(&self.dialer, request.address)),
         )
         .await;
+        self.follow_booted_talos(&probes)?;
         let mut candidates = Vec::new();
         let mut planned: Vec<Objects> = Vec::new();
         for (request, probe) in requests.iter().zip(probes) {
@@ -93,6 +94,26 @@ impl Init {
         });
         self.planned = listed.collect::<Result<_>>()?;
         Ok(candidates)
+    }
+
+    /// In the first run, gives the cluster the Talos that its machines have booted, and so the contract and
+    /// the keys of that release.
+    fn follow_booted_talos(&mut self, probes: &[Probe]) -> Result<()> {
+        let booted = probes.iter().filter_map(|probe| match probe {
+            Probe::Maintenance(seen) => Some(seen.talos_version.as_str()),
+            // The first run fails for such a machine.
+            Probe::Configured | Probe::Silence | Probe::Unclear | Probe::Other => None,
+        });
+        let spec = &mut self.request.cluster.spec;
+        if !self.request.has_talos_version
+            && self.state.machines.is_empty()
+            && let Some(version) = newer_talos(&Vec::from_iter(booted), spec)
+        {
+            version.clone_into(&mut spec.talos_version);
+            (_, self.keys) = self.folder.read(version)?;
+            self.state.talos_version = Some(version.to_owned());
+        }
+        Ok(())
     }
 
     /// Returns the record for a machine. If the user still has to confirm the machine, also returns

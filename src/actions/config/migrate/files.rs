@@ -1,4 +1,4 @@
-//! Rewrites the Talos patches in local files in the configuration format of [`CONTRACT`].
+//! Rewrites the Talos patches in local files for a newer contract.
 
 use crate::actions::config::validate::{
     ENCRYPTED, Selection, UNLISTED, find_files, unread_files, unread_patches,
@@ -6,7 +6,7 @@ use crate::actions::config::validate::{
 use crate::runtime::file::{input_bytes, is_standard_input, name};
 use anyhow::{Context as _, Result, ensure};
 use ichor_certs::file::{self, FileError};
-use ichor_core::migration::{CONTRACT, File, Options, Report, Saved, has_old_patch, plan_files};
+use ichor_core::migration::{File, Options, Report, Saved, has_old_patch, plan_files};
 use ichor_crds::{GROUP, VERSION};
 use std::fs;
 use std::io::Write as _;
@@ -38,7 +38,7 @@ impl Files {
             !paths.iter().any(|path| is_standard_input(path)),
             "standard input cannot be rewritten; save it as a file"
         );
-        let inputs = read_inputs(paths, report)?;
+        let inputs = read_inputs(paths, &options.contract, report)?;
         let outputs = plan_outputs(&inputs, options, report);
         let patch_count = report.converted + report.kept + report.unchanged;
         let has_problems = !report.unread.is_empty() || !report.refusals.is_empty();
@@ -73,7 +73,7 @@ impl Files {
 }
 
 /// Reads the files to migrate, and reports each file that is left out.
-fn read_inputs(paths: &[PathBuf], report: &mut Report) -> Result<Vec<Input>> {
+fn read_inputs(paths: &[PathBuf], contract: &str, report: &mut Report) -> Result<Vec<Input>> {
     let (manifests, other_entries) = find_files(paths)?;
     let selection = Selection::of(paths)?;
     // The files that may be applied to the cluster, but that the migration cannot rewrite.
@@ -126,7 +126,7 @@ fn read_inputs(paths: &[PathBuf], report: &mut Report) -> Result<Vec<Input>> {
     report.obstacles.extend(
         not_rewritten
             .iter()
-            .filter_map(|path| old_patch_obstacle(path)),
+            .filter_map(|path| old_patch_obstacle(path, contract)),
     );
     Ok(inputs)
 }
@@ -167,12 +167,12 @@ fn plan_outputs(inputs: &[Input], options: &Options, report: &mut Report) -> Vec
 }
 
 /// Returns an obstacle if a file that is not rewritten has a patch in the old format.
-fn old_patch_obstacle(path: &Path) -> Option<String> {
+fn old_patch_obstacle(path: &Path, contract: &str) -> Option<String> {
     let text = Saved::read(&input_bytes(path).ok()?)?.text();
-    has_old_patch(&text).then(|| {
+    has_old_patch(&text, contract).then(|| {
         format!(
             "{} has a TalosConfigPatch that may have the old format. Either decrypt or render the file, migrate with it among the paths, and encrypt it \
-             again if needed; or convert that patch by hand, and set its spec.contract: {CONTRACT}",
+             again if needed; or convert that patch by hand, and set its spec.contract: {contract}",
             name(path.strip_prefix(".").unwrap_or(path))
         )
     })

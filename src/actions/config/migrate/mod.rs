@@ -1,4 +1,4 @@
-//! Rewrites patches in the format of contract v1.14, either in files or in the API server
+//! Rewrites patches for a newer contract, either in files or in the API server
 //! [migrate-with-proof].
 
 mod command_lines;

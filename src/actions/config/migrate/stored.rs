@@ -1,4 +1,4 @@
-//! Rewrites the TalosConfigPatches in the API server in the configuration format of [`CONTRACT`],
+//! Rewrites the TalosConfigPatches in the API server in the configuration format of a contract,
 //! and raises the cluster's `spec.versionContract` to match.
 
 use super::command_lines::lost_argument_warnings;
@@ -8,7 +8,7 @@ use crate::actions::api::object;
 use crate::actions::config::store::write_patch;
 use crate::actions::config::{read_cluster, read_secrets};
 use anyhow::{Context as _, Result};
-use ichor_core::migration::{CONTRACT, Options, Origin, Report, Subject, plan};
+use ichor_core::migration::{Options, Origin, Report, Subject, plan};
 use ichor_crds::{TalosCluster, TalosConfigPatch};
 use ichor_talos::Dialer;
 use kube::api::Patch;
@@ -26,6 +26,7 @@ pub struct Stored {
 /// The change that gives a TalosCluster the new contract.
 struct ContractRaise {
     cluster: TalosCluster,
+    contract: String,
     /// The value for `spec.contractPatches`.
     patch_count: usize,
 }
@@ -69,7 +70,7 @@ impl Stored {
         let changed = plan.changes.into_iter().map(|change| {
             let stored = &objects.patches[change.index];
             let mut patch = stored.clone();
-            patch.spec.contract = Some(CONTRACT.to_owned());
+            patch.spec.contract = Some(options.contract.clone());
             if patch.spec.secret_ref.is_none() {
                 patch.spec.patch = change.text;
             }
@@ -79,6 +80,7 @@ impl Stored {
             patches: added.chain(changed).collect(),
             contract_raise: plan.raises_contract.map(|patch_count| ContractRaise {
                 cluster: objects.cluster,
+                contract: options.contract.clone(),
                 patch_count,
             }),
         })
@@ -125,12 +127,13 @@ impl Stored {
     async fn raise_contract(&self, client: &Client, dry_run: bool) -> Result<()> {
         let Some(ContractRaise {
             cluster,
+            contract,
             patch_count,
         }) = &self.contract_raise
         else {
             return Ok(());
         };
-        let spec = json!({"versionContract": CONTRACT, "contractPatches": patch_count});
+        let spec = json!({"versionContract": contract, "contractPatches": patch_count});
         merge_spec(client, cluster, spec, dry_run).await
     }
 }

@@ -135,7 +135,7 @@ fn member(index: u8, contract: &str, edits: &[(&str, u8)]) -> Member {
         };
         let edited = Patch::parse(&text)
             .expect(edit)
-            .apply_skipping(config.clone());
+            .apply_skipping(config.clone(), ichor_machineconfig::Merging::TALOSCTL);
         let is_valid = |config: &Config| {
             findings(config)
                 .iter()
@@ -288,6 +288,7 @@ fn check(contract: &str, edits: &[(&str, u8)], remedy: Remedy) -> Vec<String> {
         bundle: None,
     };
     let mut options = Options {
+        contract: "v1.14".to_owned(),
         from: None,
         keep_old: Vec::new(),
         role: None,

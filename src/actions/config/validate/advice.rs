@@ -115,7 +115,9 @@ fn refusals_of(objects: &Objects, names: &[String], tested: &TestedPatches) -> V
     let fleet = Fleet::new(&objects.cluster, [], &objects.patches, []);
     let without = Fleet::new(&others.cluster, [], &others.patches, []);
     let mut verdict = Verdict {
-        refusals: fleet.added_merge_conflicts(&without, [machine, machine]),
+        refusals: fleet
+            .added_merge_conflicts(&without, [machine, machine])
+            .refusals,
         ..Verdict::default()
     };
     if let Ok(before) = others.render_using(None, &secrets, tested)

@@ -15,7 +15,7 @@ const LOG_MAX_BYTES: usize = 4 << 20;
 /// Maximum number of logs of a machine.
 const LOG_COUNT_MAX: usize = 64;
 /// The namespaces and types of the resources that help to find a fault.
-const RESOURCES: [(&str, &str); 17] = [
+const RESOURCES: [(&str, &str); 18] = [
     ("runtime", "MachineStatuses.runtime.talos.dev"),
     ("runtime", "Versions.runtime.talos.dev"),
     ("runtime", "ExtensionStatuses.runtime.talos.dev"),
@@ -31,6 +31,7 @@ const RESOURCES: [(&str, &str); 17] = [
     ("network", "ResolverStatuses.net.talos.dev"),
     ("network", "HostnameStatuses.net.talos.dev"),
     ("cluster", "Members.cluster.talos.dev"),
+    ("etcd", "EtcdMembershipStatuses.etcd.talos.dev"),
     ("k8s", "Nodenames.kubernetes.talos.dev"),
     ("k8s", "StaticPodStatuses.kubernetes.talos.dev"),
 ];

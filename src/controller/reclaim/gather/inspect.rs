@@ -12,6 +12,7 @@ use ichor_core::reclaim::{
     name_of, owns_node,
 };
 use ichor_core::talos::calls::{Cause, ReadFailure};
+use ichor_core::talos::hosted;
 use ichor_core::talos::identity::{Sign, has_uuid_of};
 use ichor_crds::{
     MachineReclaim, MachineReclaimSpec, MachineRole, NodeAddress, NodeView, ReclaimInspection,
@@ -154,6 +155,8 @@ async fn facts(
         may_be_unreadable: volumes.may_be_unreadable,
         ..Facts::default()
     };
+    let configuration = machine.current_configuration().await?;
+    facts.hosted = configuration.and_then(|(_, config)| hosted::declared(&config));
     if role == MachineRole::ControlPlane {
         let before = request.status.as_ref();
         let before = before.and_then(|status| status.inspection.as_ref());

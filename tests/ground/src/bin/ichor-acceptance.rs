@@ -127,7 +127,7 @@ async fn simulate(mut suite: Command, plane: &ControlPlane) -> Result<bool> {
         ExistingMachine::new(
             name,
             "v1.13",
-            "v1.13.9",
+            "v1.15.0",
             if name.contains("cp") {
                 &[LINK, KUBELET, CONTROL_PLANE]
             } else {
@@ -154,7 +154,7 @@ async fn simulate(mut suite: Command, plane: &ControlPlane) -> Result<bool> {
     worker.attach_disk(DiskSpec::virtio("vdb", "DATA"));
     let spare = cluster.spare.to_string();
     let machine = NodeSpec {
-        talos_version: "v1.13.9".to_owned(),
+        talos_version: "v1.15.0".to_owned(),
         ..NodeSpec::maintenance("spare", &spare)?
     };
     cluster.fleet.add(machine).await?;
@@ -174,7 +174,7 @@ async fn simulate(mut suite: Command, plane: &ControlPlane) -> Result<bool> {
         .env("ACCEPTANCE_TALOSCONFIG", talosconfig)
         .env("ACCEPTANCE_SPARE", spare)
         .env("ACCEPTANCE_KUBERNETES", "v1.36.1")
-        .env("ACCEPTANCE_TALOS", "v1.13.10")
+        .env("ACCEPTANCE_TALOS", "v1.15.1")
         .stdin(Stdio::piped())
         .spawn()?;
     writeln!(

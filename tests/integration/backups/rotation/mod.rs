@@ -6,6 +6,7 @@ use super::Desk;
 use crate::cli::terminal::{check_output, one_line};
 use crate::common::ichor;
 use anyhow::{Context as _, Result, ensure};
+use ichor_certs::KeyKind;
 use ichor_certs::bundle::{CaPair, Part};
 use ichor_crds::conditions::{READY, WAITING};
 use ichor_crds::{ClusterCa, OperationPhase, TalosMachine, TalosOperation, TalosOperationStatus};
@@ -351,6 +352,7 @@ async fn both_cas_are_rotated_through_crashes_and_an_older_snapshot_restores() -
         &[
             "Every talosconfig",
             "Every kubeconfig",
+            "The Talos CA has Ed25519, and the new one has Ed25519.",
             "no approved TalosMachine: stray",
         ],
     )?;
@@ -557,7 +559,11 @@ async fn a_restore_between_the_two_cas_takes_each_from_the_right_bundle() -> Res
         .await?;
     home.completed().await?;
     first.clear_faults();
-    let later = CaPair::create(Part::Kubernetes, ichor::runtime::clock::now())?;
+    let later = CaPair::create(
+        Part::Kubernetes,
+        KeyKind::P256,
+        ichor::runtime::clock::now(),
+    )?;
     let both = later.put_into(&std::fs::read(home.desk.path("new/secrets.yaml"))?, None)?;
     std::fs::write(home.desk.path("both.yaml"), both.as_bytes())?;
     restores_older(&mut home, &older, "both.yaml").await?;
@@ -713,7 +719,11 @@ async fn a_deleted_rotation_is_continued_and_that_of_another_tool_is_taken_over(
     check_output(&home.desk.sh(&retired, "").await?, 1, &["has retired"])?;
 
     // As talosctl rotate-ca leaves them.
-    let other = CaPair::create(Part::TalosApi, ichor::runtime::clock::now())?;
+    let other = CaPair::create(
+        Part::TalosApi,
+        KeyKind::Ed25519,
+        ichor::runtime::clock::now(),
+    )?;
     for node in home.cluster.fleet.nodes() {
         let mut config = Config::parse(&node.config().unwrap_or_default())?;
         let issuing = other.certificate().to_owned();

@@ -161,6 +161,20 @@ async fn clusters_of_every_contract_are_adopted_without_a_change() -> Result<()>
 }
 
 #[tokio::test]
+async fn a_cluster_of_the_newest_talos_keeps_its_contract() -> Result<()> {
+    let machines = ["latest-cp", "latest-worker"]
+        .map(|name| ExistingMachine::new(name, "v1.15", "v1.15.0", &[]));
+    let cluster = start("latest", &machines).await?;
+    let output = adopt(&cluster, &["--yes"], "").await?;
+    check_output(&output, 0, &["manages 2 machines"])?;
+    let clusters: Api<ichor_crds::TalosCluster> =
+        Api::namespaced(world().await?.plane.client().await?, NAMESPACE);
+    let contract = clusters.get("latest").await?.spec.version_contract;
+    ensure!(contract.as_deref() == Some("v1.15"), "{output:?}");
+    unchanged(&cluster).await
+}
+
+#[tokio::test]
 async fn a_configuration_of_almost_four_mebibytes_is_read_with_a_talosconfig() -> Result<()> {
     let contents = format!("# {}\n", "a".repeat(60)).repeat(54_000);
     let patch = json!({"cluster": {"inlineManifests": [{"name": "large", "contents": contents}]}});
@@ -604,7 +618,10 @@ async fn wrong_secrets_are_an_error() -> Result<()> {
     let other = cluster.folder().join("other.yaml");
     std::fs::write(
         &other,
-        ichor_certs::bundle::create(ichor::runtime::clock::now())?,
+        ichor_certs::bundle::create(
+            ichor_certs::bundle::CaKeys::P384,
+            ichor::runtime::clock::now(),
+        )?,
     )?;
     let bundle = format!("--bundle={}", other.display());
     let output = adopt(&cluster, &["--yes", &bundle], "").await?;

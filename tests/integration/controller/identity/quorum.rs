@@ -111,7 +111,7 @@ async fn a_request_waits_while_the_member_of_its_machine_is_unknown() -> Result<
         control_planes: 3,
         orphans: 0,
         orphan_control_planes: 1,
-        ..ClusterSetup::new("nameless")
+        ..ClusterSetup::with_talos_1_14("nameless")
     };
     let cluster = world().await?.cluster(&setup).await?;
     let orphan = cluster.node("orphan-cp-1")?;

@@ -9,15 +9,16 @@ use ichor_simulator::{NodeHandle, Stage};
 use serde_json::json;
 
 /// Starts a cluster of three control planes. Returns it with the third one, which was removed from etcd and rebooted.
-async fn removed_member(name: &str) -> Result<(GroundCluster, NodeHandle)> {
+async fn removed_member(base: ClusterSetup) -> Result<(GroundCluster, NodeHandle)> {
     let setup = ClusterSetup {
         control_planes: 2,
         orphans: 0,
         orphan_control_planes: 1,
-        ..ClusterSetup::new(name)
+        ..base
     };
     let cluster = world().await?.cluster(&setup).await?;
     let orphan = cluster.node("orphan-cp-1")?;
+    orphan.await_etcd_in_boot();
     orphan.remove_from_etcd()?;
     orphan.power_off();
     orphan.power_on();
@@ -39,16 +40,17 @@ async fn create_request(orphan: &NodeHandle, cluster: &str, ungraceful: bool) ->
 
 #[tokio::test]
 async fn a_control_plane_removed_from_etcd_is_wiped_at_stage_booting() -> Result<()> {
-    wipe_removed_member("removed", false).await
+    wipe_removed_member(ClusterSetup::with_talos_1_14("removed"), false).await
 }
 
 #[tokio::test]
 async fn a_control_plane_removed_from_etcd_is_also_wiped_ungracefully() -> Result<()> {
-    wipe_removed_member("removed-too", true).await
+    wipe_removed_member(ClusterSetup::new("removed-too"), true).await
 }
 
-async fn wipe_removed_member(name: &str, ungraceful: bool) -> Result<()> {
-    let (cluster, orphan) = removed_member(name).await?;
+async fn wipe_removed_member(base: ClusterSetup, ungraceful: bool) -> Result<()> {
+    let (cluster, orphan) = removed_member(base).await?;
+    let name = &cluster.name;
     let request = create_request(&orphan, name, ungraceful).await?;
     let seen = request.inspected().await?;
     ensure!(
@@ -71,7 +73,7 @@ async fn wipe_removed_member(name: &str, ungraceful: bool) -> Result<()> {
 /// If no other control plane has a leader, nothing proves that the machine is not a member, so the cluster counts as unreachable.
 #[tokio::test]
 async fn without_an_etcd_leader_no_machine_counts_as_removed() -> Result<()> {
-    let (cluster, orphan) = removed_member("leaderless").await?;
+    let (cluster, orphan) = removed_member(ClusterSetup::new("leaderless")).await?;
     cluster.node("cp-2")?.power_off();
     let request = create_request(&orphan, "leaderless", false).await?;
     let status = request.reaches(ReclaimPhase::Refused).await?;

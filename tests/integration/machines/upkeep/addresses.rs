@@ -5,7 +5,7 @@ use crate::machines::{NewCluster, ground, machine, set_paused};
 use anyhow::{Result, ensure};
 use ichor_crds::conditions::machine::{CONVERGED, IDENTITY_MISMATCH};
 use ichor_ground::{ensure_eq, eventually};
-use ichor_simulator::{KubernetesNode, NodeHandle, NodeSpec, Subnet};
+use ichor_simulator::{KubernetesNode, NodeHandle, Subnet};
 use k8s_openapi::api::core::v1::Node;
 use kube::{Api, ResourceExt as _};
 use serde_json::json;
@@ -66,7 +66,7 @@ async fn observe_address(cluster: &NewCluster, node: &NodeHandle) -> Result<Opti
 pub(super) async fn move_during_installation(cluster: &mut NewCluster) -> Result<()> {
     let subnet = Subnet::claim()?;
     let (old, new) = (subnet.address(1).to_string(), subnet.address(2));
-    let worker = NodeSpec::maintenance("moved-new", &old)?;
+    let worker = cluster.blank("moved-new", &old)?;
     let worker = cluster.fleet.add(worker).await?;
     worker.move_at_boot(new);
     // Without a Node, it cannot be found before the other machine has started.
@@ -76,14 +76,14 @@ pub(super) async fn move_during_installation(cluster: &mut NewCluster) -> Result
     });
     let mut approved = machine(cluster.name, &worker);
     // Without an image, Talos does not reboot after the installation.
-    approved["spec"]["install"]["image"] = json!("example.com/installer:v1.14.0");
+    approved["spec"]["install"]["image"] = json!("example.com/installer:v1.15.0");
     let approved = approved.to_string();
     ground().await?.plane.kubectl().apply(&approved).await?;
     eventually("the machine to start at its new address", async || {
         Ok((worker.address() == new && worker.serving()).then_some(()))
     })
     .await?;
-    let stranger = NodeSpec::maintenance("moved-stranger", &old)?;
+    let stranger = cluster.blank("moved-stranger", &old)?;
     let stranger = cluster.fleet.add(stranger).await?;
     cluster.has_reason(&worker, IDENTITY_MISMATCH).await?;
 
@@ -99,7 +99,7 @@ pub(super) async fn move_during_installation(cluster: &mut NewCluster) -> Result
 pub(super) async fn discover_and_install_over_ipv6(cluster: &mut NewCluster) -> Result<()> {
     // Other suites use the only IPv6 loopback address as well.
     let address = Subnet::claim()?.address(1).to_string();
-    let worker = NodeSpec::maintenance("moved-six", &address)?;
+    let worker = cluster.blank("moved-six", &address)?;
     let worker = cluster.fleet.add(worker).await?;
     move_when_free(&worker, Ipv6Addr::LOCALHOST.into()).await?;
     discover(cluster, "::1").await?;

@@ -1,6 +1,7 @@
 //! Tests that a person who pastes the first command of `ichor status` repeats no harm, and gets a cluster that converges [remedies-are-values].
 
 use crate::common;
+use crate::machines::talos_1_14;
 use crate::machines::{NewCluster, ground, own_ground};
 use anyhow::{Context as _, Result, ensure};
 use ichor_crds::conditions::machine::{NETWORK_TRY_FAILED, REBOOT_REQUIRED};
@@ -186,9 +187,11 @@ async fn a_cancelled_installation_holds_nothing(cluster: &NewCluster) -> Result<
 async fn the_first_advice_works_after_a_lockout_during_reboots_and_after_a_cancelled_upgrade()
 -> Result<()> {
     let _ground = own_ground("--machine-try-timeout", SHORT_DEADLINE).await?;
-    let cluster =
-        NewCluster::with_kubernetes(NAME, &["advised-cp-1", "advised-cp-2", "advised-cp-3"])
-            .await?;
+    let cluster = NewCluster::with_kubernetes(
+        talos_1_14(NAME),
+        &["advised-cp-1", "advised-cp-2", "advised-cp-3"],
+    )
+    .await?;
     cluster.settled().await?;
     Box::pin(a_lockout_is_reverted(&cluster)).await?;
     Box::pin(a_running_reboot_is_only_followed(&cluster)).await?;

@@ -2,10 +2,12 @@
 
 use super::{NewCluster, ground};
 use crate::cli::terminal::{check_output, run};
+use crate::machines::talos_1_14;
 use anyhow::{Context as _, Result, ensure};
 use ichor_crds::conditions::machine::CONVERGED;
 use ichor_ground::controller::NAMESPACE;
 use ichor_ground::{ensure_eq, eventually};
+use ichor_simulator::ClusterSpec;
 use serde_json::json;
 
 const PATCHES: [&str; 10] = [
@@ -46,7 +48,7 @@ async fn a_contract_changes_with_its_stored_patches() -> Result<()> {
 
 async fn change_contract(name: &'static str, way: Way) -> Result<()> {
     let hosts = ["cp", "worker"].map(|it| format!("{name}-{it}"));
-    let cluster = NewCluster::start(name, &[&hosts[0], &hosts[1]]).await?;
+    let cluster = NewCluster::start(talos_1_14(name), &[&hosts[0], &hosts[1]]).await?;
     let kubectl = ground().await?.plane.kubectl();
     let patches = PATCHES.iter().enumerate().map(|(number, text)| {
         let patch = json!({
@@ -137,6 +139,40 @@ async fn change_contract(name: &'static str, way: Way) -> Result<()> {
         })
         .await?;
         cluster.reports(node, CONVERGED).await?;
+    }
+    Ok(())
+}
+
+/// The bundle is one that Talos 1.15 has generated, with P-384 CAs.
+#[tokio::test]
+async fn a_new_cluster_gets_the_contract_of_its_talos() -> Result<()> {
+    let bundle = include_str!("../../../../machineconfig/tests/golden/v1.15/secrets.yaml");
+    let spec = ClusterSpec {
+        bundle: Some(bundle.to_owned()),
+        ..ClusterSpec::default()
+    };
+    let cluster = NewCluster::start_with("newest", &["newest-cp", "newest-worker"], spec, |node| {
+        "v1.15.0".clone_into(&mut node.talos_version);
+    })
+    .await?;
+    cluster
+        .approve_in(&json!({"bootstrap": true, "talosVersion": "v1.15.0"}))
+        .await?;
+    // The bundle is older than the cluster, so a person must say that it has no etcd yet.
+    cluster
+        .wait_for_message(&cluster.fleet.node("newest-cp")?, "retry=true")
+        .await?;
+    cluster.retry().await?;
+    cluster.joined().await?;
+    let spec = cluster.clusters.get("newest").await?.spec;
+    ensure_eq!(spec.version_contract.as_deref(), Some("v1.15"));
+    for node in cluster.fleet.nodes() {
+        let config = node.config().context("a configuration")?;
+        ensure!(config.contains("kind: WorkloadResourceConfig"));
+        ensure_eq!(
+            config.contains("kind: EtcdCAConfig"),
+            node.name().ends_with("cp")
+        );
     }
     Ok(())
 }

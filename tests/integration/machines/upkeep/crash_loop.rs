@@ -2,6 +2,7 @@
 
 use super::advice::run;
 use super::has;
+use crate::machines::talos_1_14;
 use crate::machines::{NewCluster, ground};
 use anyhow::{Result, ensure};
 use ichor_crds::conditions::CHANGE_FAILED;
@@ -44,7 +45,7 @@ impl NewCluster {
 #[tokio::test]
 async fn a_crashing_etcd_fails_its_change_and_one_reboot_heals_it_after_the_revert() -> Result<()> {
     let hosts = ["exits-cp-1", "exits-cp-2", "exits-cp-3"];
-    let cluster = NewCluster::with_kubernetes("exits", &hosts).await?;
+    let cluster = NewCluster::with_kubernetes(talos_1_14("exits"), &hosts).await?;
     cluster.settled().await?;
     cluster.patch(ETCD_PATCH).await?;
     cluster.all_report(REBOOT_REQUIRED).await?;
@@ -70,7 +71,7 @@ async fn a_crashing_etcd_fails_its_change_and_one_reboot_heals_it_after_the_reve
 async fn an_argument_of_etcd_that_talos_forbids_fails_its_reboot_and_the_advice_shows_why()
 -> Result<()> {
     let hosts = ["denied-cp-1", "denied-cp-2", "denied-cp-3"];
-    let cluster = NewCluster::with_kubernetes("denied", &hosts).await?;
+    let cluster = NewCluster::with_kubernetes(talos_1_14("denied"), &hosts).await?;
     cluster.settled().await?;
     let denied = "cluster: {etcd: {extraArgs: {listen-client-urls: 'https://0.0.0.0:2379', no-such-flag: a}}}";
     cluster.patch(denied).await?;
@@ -103,7 +104,7 @@ async fn the_reboot_policy_heals_a_crashing_etcd_and_kubelet_after_the_revert() 
 }
 
 async fn heals_by_policy(name: &'static str, hosts: &[&str], patch: &str) -> Result<()> {
-    let cluster = NewCluster::with_kubernetes(name, hosts).await?;
+    let cluster = NewCluster::with_kubernetes(talos_1_14(name), hosts).await?;
     cluster.set(&json!({"rebootPolicy": "rolling"})).await?;
     cluster.settled().await?;
     cluster.patch(patch).await?;

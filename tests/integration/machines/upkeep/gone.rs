@@ -15,7 +15,7 @@ use ichor_crds::conditions::machine::{
 };
 use ichor_ground::kubectl::CommandOutput;
 use ichor_ground::{ensure_eq, eventually};
-use ichor_simulator::{NodeHandle, NodeSpec};
+use ichor_simulator::NodeHandle;
 use kube::api::{DeleteParams, PostParams};
 use kube::runtime::{WatchStreamExt as _, watcher};
 use serde_json::json;
@@ -96,7 +96,7 @@ async fn rebuild(cluster: &mut NewCluster, old: &NodeHandle) -> Result<NodeHandl
         .merge("node", old.name(), &silent, &["--subresource=status"])
         .await?;
     ensure!(merged.ok, "{merged:?}");
-    let spec = NodeSpec::maintenance(&format!("{}b", old.name()), &old.address().to_string())?;
+    let spec = cluster.blank(&format!("{}b", old.name()), &old.address().to_string())?;
     let new = cluster.fleet.add(spec).await?;
     cluster.has_reason(old, IDENTITY_MISMATCH).await?;
     Ok(new)
@@ -153,11 +153,14 @@ async fn each_starting_point_leads_to_the_removal(
     let old = cluster.fleet.node(host)?;
     let new = rebuild(cluster, &old).await?;
     let remove = format!("ichor machine remove {host} --cluster {NAME} --unreachable");
-    let refusal = approve(cluster, &new)
-        .await
-        .err()
-        .context("the address is taken")?;
-    ensure!(refusal.to_string().contains(&remove), "{refusal}");
+    // The cache of the webhook may lag behind the status.
+    eventually("the advice of admission", async || {
+        let refusal = approve(cluster, &new).await.err();
+        let refusal = refusal.context("the address is taken")?;
+        ensure!(refusal.to_string().contains(&remove), "{refusal}");
+        Ok(Some(()))
+    })
+    .await?;
     let deletion = cluster
         .machines
         .delete(&old.uuid().to_lowercase(), &DeleteParams::default())
@@ -246,12 +249,16 @@ async fn an_abandoned_member_is_named_until_a_person_removes_it(
     let refusal = format!("etcd refuses the machine because of the dead member {dead}");
     cluster.wait_for_message(&new, &refusal).await?;
     cluster.has_reason(&new, JOINING).await?;
-    let status = prints(
-        "ichor status rebuilt",
-        &[&member, "rebuilt-cp-2b has its address", &command],
-    )
+    let status = eventually("the status with the refusal", async || {
+        let status = paste("ichor status rebuilt", "").await?;
+        check_order(
+            &status,
+            &[&member, "rebuilt-cp-2b has its address", &command],
+        )?;
+        check_output(&status, 3, &[&refusal])?;
+        Ok(Some(status))
+    })
     .await?;
-    check_output(&status, 3, &[&refusal])?;
     ensure_eq!(new.etcd_member_id(), None);
     let text = one_line(&status);
     let (_, rest) = text.split_once(&command).context("the command")?;

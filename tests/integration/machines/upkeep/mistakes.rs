@@ -2,7 +2,7 @@
 
 use super::{has, sysctl};
 use crate::common;
-use crate::machines::{NewCluster, ground, machine, own_ground};
+use crate::machines::{NewCluster, Site, ground, machine, own_ground};
 use anyhow::{Context as _, Result, ensure};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
@@ -12,14 +12,14 @@ use ichor_crds::conditions::machine::{
 use ichor_ground::controller::{NAMESPACE, SHORT_DEADLINE};
 use ichor_ground::kubectl::CommandOutput;
 use ichor_ground::{ensure_eq, eventually};
-use ichor_simulator::{Mode, NodeHandle, NodeSpec, Subnet};
+use ichor_simulator::{Mode, NodeHandle, Subnet};
 use serde_json::{Value, json};
 use tokio::process::Command;
 
 impl NewCluster {
     /// Starts a cluster whose machines run what the objects say, and forgets their calls.
-    async fn converged(name: &'static str, hosts: &[&str]) -> Result<Self> {
-        let cluster = Self::joined_with(name, hosts).await?;
+    async fn converged(site: impl Into<Site>, hosts: &[&str]) -> Result<Self> {
+        let cluster = Self::joined_with(site, hosts).await?;
         cluster.settled().await?;
         Ok(cluster)
     }
@@ -56,7 +56,7 @@ impl NewCluster {
     /// Approves another machine in maintenance mode.
     pub(super) async fn approve_another(&mut self, host: &str) -> Result<NodeHandle> {
         let address = Subnet::claim()?.address(1).to_string();
-        let node = NodeSpec::maintenance(host, &address)?;
+        let node = self.blank(host, &address)?;
         let node = self.fleet.add(node).await?;
         let approved = machine(self.name, &node).to_string();
         ground().await?.plane.kubectl().apply(&approved).await?;

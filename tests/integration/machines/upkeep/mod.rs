@@ -14,6 +14,8 @@ mod health;
 mod history;
 mod late;
 mod mistakes;
+mod newest;
+
 mod pending;
 mod places;
 mod readiness;
@@ -32,7 +34,7 @@ mod undone;
 mod unflushed;
 mod unusable;
 
-use super::{NewCluster, ground};
+use super::{NewCluster, Site, ground};
 use anyhow::{Context as _, Result, bail, ensure};
 use ichor_crds::conditions::machine::{
     CLUSTER_SHUTTING_DOWN, CLUSTER_TRANSITIONING, CONVERGED, CURRENT_CONFIG_UNAVAILABLE,
@@ -55,17 +57,17 @@ const ROLE: &str = "node-role.kubernetes.io/gpu";
 
 impl NewCluster {
     /// Starts a cluster whose machines have joined it.
-    async fn joined_with(name: &'static str, hosts: &[&str]) -> Result<Self> {
-        let cluster = Self::start(name, hosts).await?;
+    async fn joined_with(site: impl Into<Site>, hosts: &[&str]) -> Result<Self> {
+        let cluster = Self::start(site, hosts).await?;
         cluster.approve().await?;
         cluster.joined().await?;
         Ok(cluster)
     }
 
     /// Does the same with a Kubernetes API, in which the machines register their Nodes.
-    async fn with_kubernetes(name: &'static str, hosts: &[&str]) -> Result<Self> {
+    async fn with_kubernetes(site: impl Into<Site>, hosts: &[&str]) -> Result<Self> {
         let plane = &ground().await?.plane;
-        let cluster = Self::start_as(name, hosts, registered_in(plane)?).await?;
+        let cluster = Self::start_as(site, hosts, registered_in(plane)?).await?;
         cluster.approve().await?;
         cluster.use_kubernetes().await?;
         Ok(cluster)

@@ -274,9 +274,12 @@ pub(super) async fn start(
     let subnet = Subnet::claim()?;
     let nodes = (1_u8..).zip(names).map(|(number, name)| {
         let mut node = NodeSpec::maintenance(name, &subnet.address(number).to_string())?;
-        if name == OLD {
-            "v1.13.0".clone_into(&mut node.talos_version);
-        }
+        let version = if name == OLD {
+            "v1.13.0"
+        } else {
+            ichor_ground::TALOS_1_14
+        };
+        version.clone_into(&mut node.talos_version);
         Ok(node)
     });
     let fleet = Fleet::start(FleetSpec {
@@ -292,6 +295,7 @@ pub(super) async fn start(
     Ok(NewCluster {
         _objects: ichor_ground::leftovers::Objects::new(plane, NAME),
         name: NAME,
+        talos: ichor_ground::TALOS_1_14,
         fleet: fleet.await?,
         endpoint: format!("https://{}:6443", subnet.address(200)),
         machines: Api::namespaced(client.clone(), NAMESPACE),

@@ -1,5 +1,6 @@
 //! Tests that a machine keeps running as it is if its status is lost, or if it cannot be drained.
 
+use crate::machines::talos_1_14;
 use crate::machines::{NewCluster, ground, set_status};
 use anyhow::{Context as _, Result, ensure};
 use ichor_crds::conditions::machine::{CONVERGED, DRAIN_BLOCKED};
@@ -13,7 +14,7 @@ use serde_json::{Value, json};
 #[tokio::test]
 async fn machines_without_a_status_keep_what_they_run() -> Result<()> {
     let hosts = ["restored-cp", "restored-worker"];
-    let cluster = NewCluster::with_kubernetes("restored", &hosts).await?;
+    let cluster = NewCluster::with_kubernetes(talos_1_14("restored"), &hosts).await?;
     for node in cluster.fleet.nodes() {
         cluster.has_reason(node, CONVERGED).await?;
     }

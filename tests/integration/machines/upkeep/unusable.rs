@@ -2,6 +2,7 @@
 
 use super::reasons::wait_for_readings;
 use super::{has, set_spec, sysctl};
+use crate::machines::talos_1_14;
 use crate::machines::{NewCluster, ground};
 use anyhow::{Context as _, Result, ensure};
 use ichor_crds::conditions::machine::{CONVERGED, REBOOT_REQUIRED};
@@ -163,7 +164,7 @@ async fn a_reboot_into_a_failing_controller_waits_for_a_person() -> Result<()> {
 
 #[tokio::test]
 async fn an_automatic_upgrade_goes_on_when_a_patch_replaces_the_dead_time_server() -> Result<()> {
-    let cluster = NewCluster::with_kubernetes("retimed", &["retimed-cp"]).await?;
+    let cluster = NewCluster::with_kubernetes(talos_1_14("retimed"), &["retimed-cp"]).await?;
     let node = cluster.fleet.node("retimed-cp")?;
     cluster.settled().await?;
     node.set_servers(true, false);
@@ -328,8 +329,13 @@ async fn subnets_without_an_address_hold_their_patch_and_then_the_reboot() -> Re
 async fn a_boot_that_is_stuck_at_a_file_is_rebooted_into_its_revert() -> Result<()> {
     let hosts = ["stuckfile-cp", "stuckfile-worker"];
     let older = |node: &mut NodeSpec| "v1.13.9".clone_into(&mut node.talos_version);
-    let cluster =
-        NewCluster::start_with("stuckfile", &hosts, ClusterSpec::default(), older).await?;
+    let cluster = NewCluster::start_with(
+        talos_1_14("stuckfile"),
+        &hosts,
+        ClusterSpec::default(),
+        older,
+    )
+    .await?;
     cluster
         .approve_in(
             &json!({"bootstrap": true, "talosVersion": "v1.13.9", "kubernetesVersion": "v1.36.1"}),

@@ -1,5 +1,6 @@
 //! What Talos's controllers read of a configuration, and which of it they cannot use. Talos accepts all of these mistakes.
 
+use super::etcd::EtcdSettings;
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
@@ -68,10 +69,8 @@ pub struct Inputs {
     pub kubelet_subnets: Option<Subnets>,
     /// The subnets that etcd advertises, and those in which it listens.
     pub etcd_subnets: [Subnets; 2],
-    /// Whether etcd gets a flag that it does not know. Only `no-such-flag` is such a flag here.
-    pub has_unknown_etcd_flag: bool,
-    /// Whether etcd has a flag that Talos sets itself. Only `listen-client-urls` is such a flag here.
-    pub has_denied_etcd_flag: bool,
+    /// The other settings of etcd.
+    pub etcd: EtcdSettings,
     /// The settings of the time sync.
     pub time: TimeSync,
 }
@@ -92,6 +91,7 @@ impl Inputs {
         let kubelet = document("KubeletConfig").unwrap_or(&main["machine"]["kubelet"]);
         let taints = taints(main, document("KubeNodeConfig"), kubelet);
         let node_ip = &document("KubeNodeConfig").unwrap_or(&main["machine"]["kubelet"])["nodeIP"];
+        let etcd = document("EtcdMemberConfig").unwrap_or(&cluster["etcd"]);
         let parts = customizations(main, documents);
         let audit_policy = match document("KubeAuditPolicyConfig") {
             Some(document) => &document["configuration"],
@@ -119,9 +119,8 @@ impl Inputs {
                 .is_null()
                 .then(|| Subnets::read(&node_ip["validSubnets"])),
             etcd_subnets: ["advertisedSubnets", "listenSubnets"]
-                .map(|field| Subnets::read(&cluster["etcd"][field])),
-            has_unknown_etcd_flag: !cluster["etcd"]["extraArgs"]["no-such-flag"].is_null(),
-            has_denied_etcd_flag: !cluster["etcd"]["extraArgs"]["listen-client-urls"].is_null(),
+                .map(|field| Subnets::read(&etcd[field])),
+            etcd: EtcdSettings::read(etcd),
             time: TimeSync::read(main, document("TimeSyncConfig")),
             gateways: distant_gateways(main, documents),
         }

@@ -1,202 +1,53 @@
-//! Names that Talos knows: kinds of documents, and keys of v1alpha1.
+//! Names that Talos knows: kinds of documents, and keys of v1alpha1. They come from the tables that the oracle generates from Talos's
+//! library.
 
-/// Kinds of documents other than v1alpha1, from Talos's source.
-const KINDS: [&str; 89] = [
-    "BGPInstanceConfig",
-    "BlackholeRouteConfig",
-    "BondConfig",
-    "BridgeConfig",
-    "CRIBaseRuntimeSpecConfig",
-    "CRICustomizationConfig",
-    "ContainerConfig",
-    "DHCPv4Config",
-    "DHCPv6Config",
-    "DiscoveryIdentityConfig",
-    "DiscoveryServiceConfig",
-    "DummyLinkConfig",
-    "EnvironmentConfig",
-    "EtcFileConfig",
-    "EthernetConfig",
-    "EventSinkConfig",
-    "ExistingVolumeConfig",
-    "ExtensionServiceConfig",
-    "ExternalVolumeConfig",
-    "FilesystemScrubConfig",
-    "FilesystemTrimConfig",
-    "HCloudVIPConfig",
-    "HTTPProbeConfig",
-    "HostnameConfig",
-    "ImageCacheConfig",
-    "ImageVerificationConfig",
-    "KernelModuleConfig",
-    "KmsgLogConfig",
-    "KubeAPIServerCAConfig",
-    "KubeAPIServerConfig",
-    "KubeAdmissionControlConfig",
-    "KubeAggregatorCAConfig",
-    "KubeAuditPolicyConfig",
-    "KubeAuthenticationConfig",
-    "KubeAuthorizerConfig",
-    "KubeClusterConfig",
-    "KubeControllerManagerConfig",
-    "KubeCoreDNSConfig",
-    "KubeCredentialProviderConfig",
-    "KubeEtcdEncryptionConfig",
-    "KubeExternalManifestConfig",
-    "KubeFlannelCNIConfig",
-    "KubeInlineManifestConfig",
-    "KubeNetworkConfig",
-    "KubeNodeConfig",
-    "KubePrismConfig",
-    "KubeProxyConfig",
-    "KubeSchedulerConfig",
-    "KubeServiceAccountConfig",
-    "KubeSpanConfig",
-    "KubeSpanEndpointsConfig",
-    "KubeStaticPodConfig",
-    "KubeTalosAPIAccessConfig",
-    "KubeletConfig",
-    "LVMLogicalVolumeConfig",
-    "LVMVolumeGroupConfig",
-    "Layer2VIPConfig",
-    "LinkAliasConfig",
-    "LinkConfig",
-    "NetworkDefaultActionConfig",
-    "NetworkRuleConfig",
-    "OOMConfig",
-    "PCIDriverRebindConfig",
-    "RAIDArrayConfig",
-    "RawVolumeConfig",
-    "RegistryAuthConfig",
-    "RegistryMirrorConfig",
-    "RegistryTLSConfig",
-    "ResolverConfig",
-    "RoutingRuleConfig",
-    "SecurityProfileConfig",
-    "SideroLinkConfig",
-    "StaticHostConfig",
-    "SwapVolumeConfig",
-    "SysctlConfig",
-    "SysfsConfig",
-    "TCPProbeConfig",
-    "TimeSyncConfig",
-    "TrustedRootsConfig",
-    "UdevRulesConfig",
-    "UnattendedInstallConfig",
-    "UserVolumeConfig",
-    "VLANConfig",
-    "VRFConfig",
-    "VethConfig",
-    "VolumeConfig",
-    "WatchdogTimerConfig",
-    "WireguardConfig",
-    "ZswapConfig",
-];
+use serde_json::Value;
+use std::sync::LazyLock;
 
-/// The kinds that a pre-release of Talos 1.15 adds.
-const KINDS_OF_1_15: [&str; 16] = [
-    "CPUPartitionConfig",
-    "CPUScalingConfig",
-    "ContentLibraryConfig",
-    "DiskSMARTConfig",
-    "EtcdCAConfig",
-    "EtcdMemberConfig",
-    "KubeAuthenticationWebhookConfig",
-    "MacVLANConfig",
-    "NetworkLinkIngressConfig",
-    "SeccompProfileConfig",
-    "StaticEndpointsConfig",
-    "StoragePoolConfig",
-    "VXLANConfig",
-    "VirtualMachineConfig",
-    "VirtualMachineProfileConfig",
-    "WorkloadResourceConfig",
-];
+static TABLE: LazyLock<Value> =
+    LazyLock::new(|| read(include_str!("../../../../machineconfig/data/talos.json")));
+static SINCE: LazyLock<Value> =
+    LazyLock::new(|| read(include_str!("../../../../machineconfig/data/since.json")));
 
-/// Whether a minor version of Talos has a kind. Versions after 1.15 are invented, and have `FutureConfig`.
-pub fn has_kind(minor: u32, kind: &str) -> bool {
-    KINDS.contains(&kind)
-        || (minor >= 15 && KINDS_OF_1_15.contains(&kind))
-        || (minor >= 16 && kind == "FutureConfig")
+/// An invalid table is empty, so that every configuration is rejected.
+fn read(text: &str) -> Value {
+    serde_json::from_str(text).unwrap_or_default()
 }
 
-/// Keys of `machine` in v1alpha1.
-pub const MACHINE_KEYS: &[&str] = &[
-    "type",
-    "token",
-    "ca",
-    "acceptedCAs",
-    "certSANs",
-    "controlPlane",
-    "kubelet",
-    "pods",
-    "network",
-    "disks",
-    "install",
-    "files",
-    "env",
-    "time",
-    "sysctls",
-    "sysfs",
-    "registries",
-    "systemDiskEncryption",
-    "features",
-    "udev",
-    "logging",
-    "kernel",
-    "seccompProfiles",
-    "baseRuntimeSpecOverrides",
-    "nodeLabels",
-    "nodeAnnotations",
-    "nodeTaints",
-];
+/// Whether a minor version of Talos has a kind. Versions after that of the library are invented, and have `FutureConfig`.
+pub fn has_kind(minor: u32, kind: &str) -> bool {
+    let is_newer = |release: &str| {
+        let number = release
+            .split('.')
+            .nth(1)
+            .and_then(|number| number.parse::<u32>().ok());
+        number.is_some_and(|number| number > minor)
+    };
+    if kind == "FutureConfig" {
+        let library = TABLE["library"].as_str().unwrap_or_default();
+        return !is_newer(library) && !library.starts_with(&format!("v1.{minor}."));
+    }
+    let mut releases = SINCE.as_object().into_iter().flatten();
+    let came_later = releases.any(|(release, names)| {
+        is_newer(release)
+            && names
+                .as_array()
+                .is_some_and(|names| names.contains(&kind.into()))
+    });
+    kind != "v1alpha1" && TABLE["kinds"].get(kind).is_some() && !came_later
+}
 
-/// Keys of `cluster` in v1alpha1.
-pub const CLUSTER_KEYS: &[&str] = &[
-    "id",
-    "secret",
-    "controlPlane",
-    "clusterName",
-    "network",
-    "token",
-    "aescbcEncryptionSecret",
-    "secretboxEncryptionSecret",
-    "ca",
-    "acceptedCAs",
-    "aggregatorCA",
-    "serviceAccount",
-    "apiServer",
-    "controllerManager",
-    "proxy",
-    "scheduler",
-    "discovery",
-    "etcd",
-    "coreDNS",
-    "externalCloudProvider",
-    "extraManifests",
-    "extraManifestHeaders",
-    "inlineManifests",
-    "adminKubeconfig",
-    "allowSchedulingOnMasters",
-    "allowSchedulingOnControlPlanes",
-];
+/// Returns the keys of a struct of v1alpha1, such as `MachineConfig`.
+pub fn keys_of(name: &str) -> Vec<&'static str> {
+    let fields = TABLE["structs"][format!("v1alpha1.{name}")].as_object();
+    fields
+        .into_iter()
+        .flatten()
+        .map(|(key, _)| key.as_str())
+        .collect()
+}
 
-/// Kinds that are not allowed on workers.
-pub const CONTROL_PLANE_KINDS: [&str; 16] = [
-    "EtcdCAConfig",
-    "EtcdMemberConfig",
-    "KubeAuthenticationWebhookConfig",
-    "KubeAPIServerConfig",
-    "KubeAdmissionControlConfig",
-    "KubeAggregatorCAConfig",
-    "KubeAuditPolicyConfig",
-    "KubeAuthenticationConfig",
-    "KubeAuthorizerConfig",
-    "KubeControllerManagerConfig",
-    "KubeCoreDNSConfig",
-    "KubeEtcdEncryptionConfig",
-    "KubeFlannelCNIConfig",
-    "KubeProxyConfig",
-    "KubeSchedulerConfig",
-    "KubeServiceAccountConfig",
-];
+/// Whether a kind is not allowed on workers.
+pub fn is_for_control_planes(kind: &str) -> bool {
+    TABLE["kinds"][kind]["controlPlaneOnly"] == true
+}

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::containerd::mirror_document_error;
 use super::documents::{MachineConfig, pem};
-use super::kinds::{CLUSTER_KEYS, CONTROL_PLANE_KINDS, MACHINE_KEYS, has_kind};
+use super::kinds::{has_kind, is_for_control_planes, keys_of};
 use super::text::{decode_error, split};
 use super::values::{Sizes, label_errors};
 
@@ -174,8 +174,8 @@ fn decode_v1alpha1(document: &Value) -> Result<(), String> {
         document,
         &["version", "debug", "persist", "machine", "cluster"],
     );
-    for (section, known) in [("machine", MACHINE_KEYS), ("cluster", CLUSTER_KEYS)] {
-        let inner = unknown_keys(&document[section], known);
+    for (section, known) in [("machine", "MachineConfig"), ("cluster", "ClusterConfig")] {
+        let inner = unknown_keys(&document[section], &keys_of(known));
         if !inner.is_empty() {
             unknown.push(format!("{section}:"));
             unknown.extend(inner.iter().map(|line| format!("    {line}")));
@@ -244,7 +244,7 @@ fn errors(documents: &[Value], container: bool) -> Vec<Fault> {
                 .iter()
                 .filter_map(|d| d["kind"].as_str())
                 .collect();
-            kinds.retain(|kind| CONTROL_PLANE_KINDS.contains(kind));
+            kinds.retain(|kind| is_for_control_planes(kind));
             kinds.sort_unstable();
             kinds.dedup();
             if !kinds.is_empty() {

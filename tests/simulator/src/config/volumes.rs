@@ -12,6 +12,8 @@ pub struct UserVolume {
     pub id: String,
     /// Whether it is encrypted.
     pub is_encrypted: bool,
+    /// Whether one of its keys is in the TPM.
+    pub has_tpm_key: bool,
     selector: String,
 }
 
@@ -24,6 +26,9 @@ impl UserVolume {
         Some(Self {
             id: format!("u-{name}"),
             is_encrypted: document["encryption"].is_object(),
+            has_tpm_key: document["encryption"]["keys"]
+                .as_array()
+                .is_some_and(|keys| keys.iter().any(|key| key["tpm"].is_object())),
             selector: selector.to_owned(),
         })
     }

@@ -203,6 +203,7 @@ async fn leave(node: &Node) -> Result<Reply, Status> {
     })?;
     node.change(|state| {
         state.member = None;
+        state.membership.has_left = true;
         state.lose_etcd();
     });
     Ok(empty())

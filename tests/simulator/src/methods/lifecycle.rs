@@ -153,7 +153,10 @@ fn bootstrap(node: &Node, request: pb::BootstrapRequest) -> Result<Reply, Status
                 "bootstrap is not available yet",
             ));
         }
-        if state.member.is_some() || state.etcd_files {
+        if state.has_etcd_controllers() && state.membership.has_left {
+return Err(Status::failed_precondition("etcd member left the cluster, the machine should be rebooted to join the cluster back"));
+}
+if state.member.is_some() || state.etcd_files {
             return Err(Status::already_exists("etcd data directory is not empty"));
         }
         state.bootstrap = Some(request);

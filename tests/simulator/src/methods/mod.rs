@@ -7,6 +7,7 @@ mod info;
 mod kubeconfig;
 mod lifecycle;
 mod logs;
+mod newer;
 mod older;
 mod snapshot;
 mod storage;
@@ -29,6 +30,7 @@ pub async fn handle(node: &Arc<Node>, request: &Request) -> Result<Reply, Status
         return Err(Status::unavailable(DAEMON_GONE));
     }
     older::check(node, request)?;
+    newer::check(node, request)?;
     let service = request.service();
     if !roles::allowed(service, request.method(), maintenance).meets(request.roles) {
         return Err(not_authorized());

@@ -6,8 +6,10 @@ use crate::node::Node;
 use crate::serve::Request;
 
 /// Resource types and the minor versions that introduced them.
-const SINCE: [(&str, u32); 2] = [
+const SINCE: [(&str, u32); 4] = [
     ("BootIDs.runtime.talos.dev", 14),
+    ("EtcdMembershipStatuses.etcd.talos.dev", 15),
+    ("EtcdServiceSpecs.etcd.talos.dev", 15),
     ("Versions.runtime.talos.dev", 10),
 ];
 

@@ -66,6 +66,14 @@ pub fn install(node: &Arc<Node>, request: &Request) -> Result<Reply, Status> {
         return Err(unsupported(node));
     }
     let request: pb::LifecycleUpgradeRequest = request.message()?;
+    let is_in_cri = request
+        .containerd
+        .is_some_and(|store| store.driver() == ContainerDriver::Cri);
+    if is_in_cri && node.machine.spec.image.enforces_selinux && node.minor_version() >= 15 {
+        return Err(Status::failed_precondition(
+            "upgrade using the CRI containerd instance is not supported when SELinux is in enforcing mode, use the in-memory containerd instance instead (talosctl upgrade --namespace inmem)",
+        ));
+    }
     let image = node.change(|state| {
         let image = installable(state, request)?;
         state.installing = true;

@@ -60,7 +60,13 @@ impl Node {
         config: Option<MachineConfig>,
     ) {
         let at = Instant::now() + timeout;
-        self.change(|state| state.rollback = Some(Rollback { at, config }));
+        // From v1.14.3, several tries in a row return to the configuration before the first.
+        let stacks = self.release().is_from(14, 3);
+        self.change(|state| {
+            let first = state.rollback.take().filter(|_| stacks);
+            let config = first.map_or(config, |first| first.config);
+            state.rollback = Some(Rollback { at, config });
+        });
         let node = Arc::clone(self);
         self.spawn(async move {
             tokio::time::sleep_until(at).await;

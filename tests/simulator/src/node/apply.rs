@@ -56,8 +56,8 @@ impl Node {
         if leaving {
             return Err(Status::permission_denied("not authorized"));
         }
-        // Talos does this first, so also for a dry run and for a configuration that it refuses.
-        if request.mode() != Mode::Try {
+        // Up to v1.14.0, Talos does this first, so also for a dry run and for a configuration that it refuses.
+        if request.mode() != Mode::Try && !self.release().is_from(14, 1) {
             self.change(|state| state.rollback = None);
         }
         let partial_allowed = maintenance;
@@ -73,6 +73,9 @@ impl Node {
         let diff = unified(&current, loaded.text());
         let mut warned = Vec::new();
         if !request.dry_run {
+            if mode != Mode::Try {
+                self.change(|state| state.rollback = None);
+            }
             warned = warnings(loaded.text(), self.minor_version());
             match loaded {
                 Loaded::Complete(config) => self.take(

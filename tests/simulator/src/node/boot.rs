@@ -36,8 +36,10 @@ impl Node {
                     state.ephemeral = true;
                     state.stage = Stage::Running;
                     state.booted = state.config_text();
+                    state.renew_boot()?;
                     state.provision_volumes();
-                    state.renew_boot()
+                    state.is_tpm_locked = true;
+                    anyhow::Ok(())
                 })?;
                 self.change(State::assume_outputs);
                 self.start_controllers();
@@ -46,6 +48,11 @@ impl Node {
                     self.start_etcd_when_possible();
                 } else {
                     self.run_api_server();
+                    if self.read(|state| state.is_control_plane() && state.has_etcd_controllers()) {
+                        self.follow_etcd_settings();
+                        self.change(|state| state.membership.known_id = state.member);
+                        self.supervise_etcd();
+                    }
                 }
                 self.api_up().await
             }
@@ -84,6 +91,9 @@ impl Node {
             state.logs = super::logs::Logs::default();
             state.etcd_exits = false;
             state.has_refused_etcd_flag = false;
+            state.membership = super::membership::Membership::default();
+            state.is_tpm_locked = false;
+            state.final_install_error = None;
             // The files of a failed recovery keep etcd from starting.
             state.etcd_failure = state.etcd_failure.filter(|_| state.etcd_files);
         });
@@ -159,6 +169,7 @@ impl Node {
         while !self.machine.spec.container && !self.read(State::has_cri_config) {
             tokio::time::sleep(POLL).await;
         }
+        self.lock_tpm().await;
         self.await_time().await;
         let timings = &self.shared.timings;
         self.change(|state| {
@@ -182,6 +193,16 @@ impl Node {
         }
         self.etcd_not_running();
         self.start_etcd_when_possible();
+    }
+
+    /// Locks the TPM. From v1.14.9, the CRI waits for that, and the lock for each volume with a TPM key (read in
+    /// `controllers/hardware/pcr_status.go`).
+    async fn lock_tpm(&self) {
+        let waits = self.release().is_from(14, 9) && !self.machine.spec.container;
+        while waits && self.read(State::has_unopened_tpm_volume) {
+            tokio::time::sleep(POLL).await;
+        }
+        self.change(|state| state.is_tpm_locked = true);
     }
 
     /// Starts the API. That of a worker starts only after trustd of a control plane has signed its certificate. It finds trustd through the
@@ -209,10 +230,16 @@ impl Node {
 
     /// Starts etcd when possible: with its data, by joining a healthy cluster, or after Bootstrap.
     fn start_etcd_when_possible(self: &Arc<Self>) {
+        if self.read(State::has_etcd_controllers) {
+            return self.supervise_etcd();
+        }
         let (is_denied, is_unknown) = self.read(|state| {
             let inputs = state.config.as_ref().map(|config| &config.inputs);
             inputs.map_or_default(|inputs| {
-                (inputs.has_denied_etcd_flag, inputs.has_unknown_etcd_flag)
+                (
+                    inputs.etcd.has_denied_flag(),
+                    inputs.etcd.has_unknown_flag(),
+                )
             })
         });
         if is_denied {
@@ -239,7 +266,7 @@ impl Node {
         });
     }
 
-    async fn start_etcd(self: &Arc<Self>) -> bool {
+    pub(super) async fn start_etcd(self: &Arc<Self>) -> bool {
         let timings = &self.shared.timings;
         let (member, bootstrap, held, hostname, address) = self.read(|state| {
             (

@@ -360,11 +360,35 @@ impl NodeHandle {
         self.node.change(|state| state.reboots_for = settings);
     }
 
+    /// Returns the values of an argument with which Talos 1.15 has last started etcd.
+    pub fn etcd_argument(&self, name: &str) -> Option<Vec<String>> {
+        self.node.read(|state| {
+            state
+                .membership
+                .service
+                .as_ref()?
+                .0
+                .arguments
+                .get(name)
+                .cloned()
+        })
+    }
+
+    /// Returns whether its kubelet runs.
+    pub fn runs_kubelet(&self) -> bool {
+        self.node.read(|state| state.on && state.runs_kubelet())
+    }
+
     /// Returns the changed settings that take effect only at the next boot, such as `machine.env`.
     pub fn waits_for_boot(&self) -> Vec<&'static str> {
         let configs = |state: &super::State| state.booted.clone().zip(state.config_text());
         match self.node.read(configs) {
-            Some((booted, config)) => Change::new(&booted, &config).waits_for_boot(),
+            Some((booted, config)) => {
+                let mut settings = Change::new(&booted, &config).waits_for_boot();
+                let restarts_etcd = self.node.read(super::State::has_etcd_controllers);
+                settings.retain(|path| !(restarts_etcd && *path == "cluster.etcd"));
+                settings
+            }
             None => Vec::new(),
         }
     }
@@ -476,6 +500,11 @@ impl NodeHandle {
         self.node.change(|state| state.promotion_held = held);
     }
 
+    /// Lets each boot of Talos 1.15 stay in the stage `booting` until etcd is healthy, as some real ones do.
+    pub fn await_etcd_in_boot(&self) {
+        self.node.change(|state| state.boot_awaits_etcd = true);
+    }
+
     /// Keeps the machine off in the middle of a reboot or a reset, or lets it boot.
     pub fn hold_restart(&self, held: bool) {
         self.node.change(|state| state.restart_held = held);
@@ -500,6 +529,7 @@ impl NodeHandle {
 
     /// Stops its etcd process without any other effect on the machine.
     pub fn stop_etcd(&self) {
+        self.node.change(|state| state.membership.is_stopped = true);
         self.node.stop_etcd();
     }
 
@@ -508,6 +538,7 @@ impl NodeHandle {
         let hostname = self.hostname();
         if let Some(id) = self.node.change(|state| {
             state.etcd_running = state.member.is_some();
+            state.membership.is_stopped = false;
             state.member
         }) {
             self.node.with_etcd(|etcd| etcd.start(id, &hostname));

@@ -108,12 +108,17 @@ impl Node {
         next
     }
 
-    /// Talos has saved its configuration on a disk without a loader. With an `UnattendedInstallConfig`, it takes that for an installation.
+    /// Talos has saved its configuration on a disk without a loader. With an `UnattendedInstallConfig`, it takes that for an installation
+    /// before v1.14.8.
     fn after_failed_installer(&self) -> Next {
         self.change(|state| {
             state.slots.lose_loader();
             if state.stage == Stage::Installing {
                 return Next::Fail;
+            }
+            if state.slots.running.is_from(14, 8) {
+                state.final_install_error = Some(FAILED_INSTALLER);
+                return Next::Boot;
             }
             let controller = "runtime.UnattendedInstallController";
             let line = log::failed(state.clock(), controller, FAILED_INSTALLER);

@@ -10,6 +10,8 @@ use super::slots::Release;
 use crate::proto::machine::lifecycle_progress::Response as Progress;
 use crate::spec::ms;
 
+/// Exit code for a running configuration that the new release rejects.
+const INVALID: i32 = 2;
 /// Exit code of a refused step, from Talos 1.14. Earlier installers have the code 1 for every failure.
 const REFUSED: i32 = 4;
 /// The same for a failed installation.
@@ -23,9 +25,7 @@ impl Node {
         self.spawn(async move {
             let send = |progress| drop(sender.unbounded_send(progress));
             let print = |line: &str| send(Progress::Message(format!("{line}\n")));
-            let code = node
-                .run_installer(&image, node.minor_version() >= 14, print)
-                .await;
+            let code = node.run_installer(&image, print).await;
             node.change(|state| state.installing = false);
             send(Progress::ExitCode(code));
         });
@@ -33,18 +33,17 @@ impl Node {
     }
 
     /// Whether the configuration lets GRUB use the command line of the image (read in `cmd/installer/cmd/installer/install.go`).
-    fn wants_image_arguments(&self) -> bool {
+    /// From 1.14 on, an installer also does that without `machine.install`.
+    fn wants_image_arguments(&self, new: &Release) -> bool {
         let text = self.read(super::State::config_text).unwrap_or_default();
-        text.contains("grubUseUKICmdline: true") || text.contains("kind: UnattendedInstallConfig")
+        let lacks_section = !text.lines().any(|line| line.trim() == "install:");
+        text.contains("grubUseUKICmdline: true")
+            || text.contains("kind: UnattendedInstallConfig")
+            || (new.minor() >= 14 && lacks_section)
     }
 
-    /// Runs the installer, and returns its exit code. From 1.14, the newer call tells it to give GRUB the arguments of its image (`lifecycle.go`).
-    pub(super) async fn run_installer(
-        &self,
-        image: &Image,
-        takes_arguments: bool,
-        print: impl Fn(&str),
-    ) -> i32 {
+    /// Runs the installer, and returns its exit code.
+    pub(super) async fn run_installer(&self, image: &Image, print: impl Fn(&str)) -> i32 {
         let (host, new) = (self.release(), &image.release);
         let failure = |code| if new.minor() < 14 { 1 } else { code };
         let text = self.read(super::State::config_text);
@@ -53,6 +52,12 @@ impl Node {
         if let Some(Err(why)) = loaded.filter(|_| new.minor() < host.minor()) {
             print(&format!("error loading machine configuration: {why}"));
             return failure(REFUSED);
+        }
+        // A relative path stands here for all that a new release rejects.
+        let text = self.read(super::State::config_text).unwrap_or_default();
+        if new.minor() >= 15 && text.contains("mountPath: etc/") {
+            print("machine configuration is invalid: extension mount path is invalid");
+            return INVALID;
         }
         print("running pre-flight checks");
         print(&format!("host Talos version: {}", host.version));
@@ -67,8 +72,7 @@ impl Node {
             return failure(FAILED);
         }
         let mut new = new.clone();
-        if takes_arguments || self.machine.spec.image.has_sd_boot() || self.wants_image_arguments()
-        {
+        if self.machine.spec.image.has_sd_boot() || self.wants_image_arguments(&new) {
             let own = &self.machine.spec.image;
             let text = match &new.built {
                 Some((built, _)) => built.text.as_str(),

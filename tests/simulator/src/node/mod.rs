@@ -12,6 +12,7 @@ mod install;
 mod installer;
 mod listener;
 mod logs;
+mod membership;
 mod readyz;
 mod recover;
 mod sequence;

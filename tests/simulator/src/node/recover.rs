@@ -29,6 +29,8 @@ impl Node {
             if failure.is_some() {
                 state.bootstrap = None;
                 state.stage = Stage::Running;
+                // From 1.15 on, Talos removes what it has restored.
+                state.etcd_files &= !state.has_etcd_controllers();
             } else {
                 state.upload = None;
                 state.etcd_files = false;

@@ -85,7 +85,7 @@ impl Node {
                 node.drain(Stage::Upgrading).await;
                 node.stop_kubelet(Stage::Upgrading).await;
                 node.stop_etcd();
-                let code = node.run_installer(&image, false, |_| {}).await;
+                let code = node.run_installer(&image, |_| {}).await;
                 node.stop_services().await;
                 if code != 0 {
                     tokio::time::sleep(ms(timings.failure)).await;
@@ -213,6 +213,13 @@ impl Node {
         let Some(id) = self.read(|state| state.member) else {
             return Ok(false);
         };
+        // "the etcd member ID is not known yet": Talos keeps trying until the time is up.
+        let is_known = self.is_etcd_learner()
+            || self
+                .read(|state| !state.has_etcd_controllers() || state.membership.known_id.is_some());
+        if !is_known {
+            return Err(RemoveError::Unhealthy);
+        }
         let left = match self.with_etcd(|etcd| etcd.remove(id)) {
             Ok(()) => true,
             Err(RemoveError::NotFound) => false,
@@ -225,11 +232,16 @@ impl Node {
     /// Removes a member like another node would. Its process ends, and its data stays until its machine is wiped, so that etcd never runs
     /// there again [talos-removed-member].
     pub(crate) fn remove_member(&self, id: u64) -> Result<(), RemoveError> {
+        let is_learner = self.with_etcd(|etcd| etcd.member(id).is_some_and(|it| it.learner));
         self.with_etcd(|etcd| etcd.remove(id))?;
         for node in self.shared.nodes() {
             node.change(|state| {
                 if state.member == Some(id) {
                     state.removed = Some(id);
+                    // From 1.15 on, a learner drops its data, and joins again.
+                    state.member = state
+                        .member
+                        .filter(|_| !(is_learner && state.has_etcd_controllers()));
                     state.lose_etcd();
                 }
             });

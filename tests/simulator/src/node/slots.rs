@@ -19,6 +19,11 @@ pub struct Release {
 }
 
 impl Release {
+    /// Whether it is this patch release of a minor release, or any later one.
+    pub fn is_from(&self, minor: u32, patch: u32) -> bool {
+        self.numbers() >= Some((minor, patch))
+    }
+
     /// Returns the minor version and the patch, if this is a version of Talos.
     pub fn numbers(&self) -> Option<(u32, u32)> {
         let core = self.version.strip_prefix("v1.")?.split('-').next()?;

@@ -1,5 +1,6 @@
 //! The properties and the state of a machine.
 
+use super::membership::Membership;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Instant;
@@ -183,6 +184,12 @@ pub struct State {
     pub etcd_exits: bool,
     /// Whether Talos has refused a flag of etcd on this boot. It does not try again, as observed on a real node.
     pub has_refused_etcd_flag: bool,
+    /// What the controllers of Talos 1.15 know about etcd on this boot.
+    pub membership: Membership,
+    /// Whether the TPM unseals no more keys on this boot.
+    pub is_tpm_locked: bool,
+    /// Whether its image has the signature with which the TPM unseals keys.
+    pub can_use_tpm: bool,
     /// The time of the last restart of the kubelet on this boot.
     pub kubelet_restart: Option<Timestamp>,
     /// The times at which the process of the kubelet has exited by itself on this boot.
@@ -253,6 +260,10 @@ pub struct State {
     pub install_error: Option<String>,
     /// Whether the installer of the next first installation exits after it has written the partitions.
     pub breaks_first_install: bool,
+    /// The error of an unattended installation that Talos does not repeat on this boot.
+    pub final_install_error: Option<&'static str>,
+    /// Whether a boot of Talos 1.15 happens to wait for etcd, as older releases always do.
+    pub boot_awaits_etcd: bool,
     /// The time until which the checks of the container runtimes and of the kubelet fail.
     pub flaps_until: Option<Instant>,
     /// Since when the process of the kubelet has been frozen.
@@ -314,6 +325,9 @@ impl State {
             etcd_failure: None,
             etcd_exits: false,
             has_refused_etcd_flag: false,
+            membership: Membership::default(),
+            is_tpm_locked: false,
+            can_use_tpm: machine.spec.image.secure_boot,
             kubelet_restart: None,
             kubelet_exits: Vec::new(),
             kubelet_configured: Timestamp::default(),
@@ -349,6 +363,8 @@ impl State {
             fails_next_install: false,
             install_error: None,
             breaks_first_install: false,
+            final_install_error: None,
+            boot_awaits_etcd: false,
             flaps_until: None,
             kubelet_hangs_since: None,
             kubelet_from: Instant::now(),

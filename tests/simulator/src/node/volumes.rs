@@ -20,12 +20,26 @@ pub struct UserPartition {
     pub created: Instant,
     /// The last boot on which Talos has found it.
     pub located_on: String,
+    /// The last boot on which Talos has opened it. `None` while it is blank.
+    pub opened_on: Option<String>,
 }
 
 /// The number of the first partition that is not one of Talos's own.
 const FIRST_ON_SYSTEM_DISK: u32 = 11;
 
 impl State {
+    /// Whether a declared volume with a TPM key has not opened on this boot.
+    pub(super) fn has_unopened_tpm_volume(&self) -> bool {
+        let mut volumes = self.config.iter().flat_map(|config| &config.volumes);
+        volumes.any(|volume| volume.has_tpm_key && !self.has_opened(&volume.id))
+    }
+
+    /// Whether the volume with this ID has opened on this boot.
+    pub fn has_opened(&self, id: &str) -> bool {
+        let mut partitions = self.user_partitions.iter();
+        partitions.any(|known| known.label == id && known.opened_on.as_ref() == Some(&self.boot_id))
+    }
+
     /// Creates the missing partitions for which a disk matches. Talos tries this again whenever the configuration or the disks change.
     pub(super) fn provision_volumes(&mut self) {
         let Some(config) = &self.config else {
@@ -51,7 +65,15 @@ impl State {
                     uuid: uuid(),
                     created: Instant::now(),
                     located_on: self.boot_id.clone(),
+                    opened_on: None,
                 });
+            }
+            let may_open = !volume.has_tpm_key || (self.can_use_tpm && !self.is_tpm_locked);
+            let located = partitions
+                .iter_mut()
+                .find(|known| known.label == volume.id && known.located_on == self.boot_id);
+            if let Some(partition) = located.filter(|_| may_open) {
+                partition.opened_on = Some(self.boot_id.clone());
             }
         }
     }

@@ -124,15 +124,22 @@ impl Authority {
         })
     }
 
-    /// Signs a certificate with a new key. The key has the algorithm of the CA, except for P-256 with an RSA CA.
-    pub fn sign(&self, options: &LeafOptions) -> Result<Leaf> {
-        let issuer_key = keys::read(&self.key)?;
-        let algorithm = if issuer_key.is_compatible(&rcgen::PKCS_ED25519) {
+    /// Returns the algorithm of the keys that the CA signs. It is the CA's own, except for P-256 with an RSA CA.
+    pub(super) fn algorithm(&self) -> Result<Algorithm> {
+        let key = keys::read(&self.key)?;
+        Ok(if key.is_compatible(&rcgen::PKCS_ED25519) {
             Algorithm::Ed25519
+        } else if key.is_compatible(&rcgen::PKCS_ECDSA_P384_SHA384) {
+            Algorithm::P384
         } else {
             Algorithm::Ecdsa
-        };
-        let key = keys::generate(algorithm)?;
+        })
+    }
+
+    /// Signs a certificate with a new key.
+    pub fn sign(&self, options: &LeafOptions) -> Result<Leaf> {
+        let issuer_key = keys::read(&self.key)?;
+        let key = keys::generate(self.algorithm()?)?;
         let certificate = self.certify(issuer_key, &keys::read(&key)?, options)?;
         Ok(Leaf { certificate, key })
     }

@@ -56,8 +56,16 @@ struct Key {
     key: String,
 }
 
+/// Returns the algorithm of the other CAs in a bundle with such a Talos CA.
+fn beside(os: Algorithm) -> Algorithm {
+    match os {
+        Algorithm::P384 => Algorithm::P384,
+        Algorithm::Ed25519 | Algorithm::Ecdsa | Algorithm::Rsa => Algorithm::Ecdsa,
+    }
+}
+
 impl Bundle {
-    /// Generates secrets with an Ed25519 Talos CA, the default of Talos.
+    /// Generates secrets with an Ed25519 Talos CA, the default up to Talos 1.14.
     pub fn generate() -> Result<Self> {
         Self::with_os_ca(Algorithm::Ed25519)
     }
@@ -66,12 +74,13 @@ impl Bundle {
     pub fn with_os_ca(algorithm: Algorithm) -> Result<Self> {
         Self::around(
             &Authority::new(algorithm, Some("talos"))?,
-            &Authority::new(Algorithm::Ecdsa, Some("kubernetes"))?,
+            &Authority::new(beside(algorithm), Some("kubernetes"))?,
         )
     }
 
     /// Generates secrets with existing CAs for Talos and Kubernetes.
     pub fn around(os: &Authority, kubernetes: &Authority) -> Result<Self> {
+        let others = beside(os.algorithm()?);
         Ok(Self {
             cluster: Cluster {
                 id: random_base64(),
@@ -83,9 +92,9 @@ impl Bundle {
             },
             trustdinfo: Trustd { token: token() },
             certs: Certs {
-                etcd: Pair::of(&Authority::new(Algorithm::Ecdsa, Some("etcd"))?),
+                etcd: Pair::of(&Authority::new(others, Some("etcd"))?),
                 k8s: Pair::of(kubernetes),
-                k8saggregator: Pair::of(&Authority::new(Algorithm::Ecdsa, None)?),
+                k8saggregator: Pair::of(&Authority::new(others, None)?),
                 k8sserviceaccount: Key {
                     key: STANDARD.encode(include_str!("../../data/service-account.key")),
                 },

@@ -11,15 +11,20 @@ use sec1::{EcParameters, EcPrivateKey};
 
 const ED25519: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.101.112");
 const P256: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.10045.3.1.7");
+const P384: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.132.0.34");
+
 const RSA: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.113549.1.1.1");
 
-/// Algorithm of a CA key. Talos uses Ed25519 for its API, and P-256 for etcd and Kubernetes.
+/// Algorithm of a CA key. Up to 1.14, Talos uses Ed25519 for its API, and P-256 for etcd and Kubernetes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Algorithm {
     /// The default of the Talos API.
     Ed25519,
     /// ECDSA on P-256.
     Ecdsa,
+    /// ECDSA on P-384, the default of Talos 1.15.
+    P384,
+
     /// RSA, a fixed test key.
     Rsa,
 }
@@ -31,14 +36,19 @@ pub fn ed25519() -> Result<String> {
     Ok(pem("ED25519 PRIVATE KEY", pkcs8(ED25519, None, &key)?))
 }
 
-/// Generates a P-256 key as SEC1 with the label `EC PRIVATE KEY`.
+/// Generates a P-256 key.
 pub fn p256() -> Result<String> {
-    let pair = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
+    ecdsa(&rcgen::PKCS_ECDSA_P256_SHA256, P256)
+}
+
+/// Generates a key as SEC1 with the label `EC PRIVATE KEY`.
+fn ecdsa(algorithm: &'static rcgen::SignatureAlgorithm, curve: ObjectIdentifier) -> Result<String> {
+    let pair = KeyPair::generate_for(algorithm)?;
     let pkcs8 = pair.serialize_der();
     let mut key =
         EcPrivateKey::from_der(PrivateKeyInfoRef::from_der(&pkcs8)?.private_key.as_bytes())?;
     // Go also writes the curve into the key itself.
-    key.parameters = Some(EcParameters::NamedCurve(P256));
+    key.parameters = Some(EcParameters::NamedCurve(curve));
     Ok(pem("EC PRIVATE KEY", key.to_der()?))
 }
 
@@ -47,6 +57,8 @@ pub fn generate(algorithm: Algorithm) -> Result<String> {
     match algorithm {
         Algorithm::Ed25519 => ed25519(),
         Algorithm::Ecdsa => p256(),
+        Algorithm::P384 => ecdsa(&rcgen::PKCS_ECDSA_P384_SHA384, P384),
+
         Algorithm::Rsa => Ok(include_str!("../../data/rsa-authority.key").to_owned()),
     }
 }
@@ -56,11 +68,17 @@ pub fn read(text: &str) -> Result<KeyPair> {
     let block = pem::parse(text).context("private key is not PEM")?;
     let der = match block.tag() {
         "ED25519 PRIVATE KEY" | "PRIVATE KEY" => block.into_contents(),
-        "EC PRIVATE KEY" => pkcs8(
-            sec1::ALGORITHM_OID,
-            Some(AnyRef::from(&P256)),
-            block.contents(),
-        )?,
+        "EC PRIVATE KEY" => {
+            let parameters = EcPrivateKey::from_der(block.contents())?.parameters;
+            let curve = parameters
+                .and_then(EcParameters::named_curve)
+                .context("private key names no curve")?;
+            pkcs8(
+                sec1::ALGORITHM_OID,
+                Some(AnyRef::from(&curve)),
+                block.contents(),
+            )?
+        }
         "RSA PRIVATE KEY" => pkcs8(RSA, Some(AnyRef::NULL), block.contents())?,
         other => bail!("PEM label {other:?} is not that of a private key"),
     };

@@ -153,7 +153,7 @@ fn talos_partitions(node: &Node) -> Vec<specs::DiscoveredVolume> {
     let user = node.read(|state| state.user_partitions.clone());
     let user = user.into_iter().map(|partition| specs::DiscoveredVolume {
         size: 10 << 30,
-        name: "xfs".to_owned(),
+        name: partition.opened_on.map_or_default(|_| "xfs".to_owned()),
         uuid: partition.uuid,
         partition_label: partition.label,
         partition_index: partition.index,

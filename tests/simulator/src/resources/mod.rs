@@ -4,6 +4,7 @@
 
 mod cluster;
 mod disks;
+mod etcd;
 mod network;
 mod pods;
 mod runtime;
@@ -97,6 +98,7 @@ pub fn list(node: &Node, namespace: &str, kind: &str) -> Vec<pb::Resource> {
         Some("BlockDevices" | "Disks" | "SystemDisks" | "DiscoveredVolumes") => {
             disks::drafts(node, kind)
         }
+        Some("EtcdMembershipStatuses" | "EtcdServiceSpecs" | "EtcdSpecs") => etcd::drafts(node),
         Some("VolumeStatuses" | "VolumeConfigs") => storage::drafts(node, kind),
         Some("StaticPods" | "StaticPodStatuses") => pods::drafts(node),
         Some("APIServerConfigs") => pods::settings(node),

@@ -16,6 +16,16 @@ pub fn drafts(node: &Node, kind: &str) -> Vec<Draft> {
             let spec = specs::SecurityState {
                 secure_boot,
                 booted_with_uki: node.machine.spec.image.has_sd_boot(),
+                pcr_signing_key_fingerprint: if secure_boot {
+                    "4B:5D:68:2A".to_owned()
+                } else {
+                    String::new()
+                },
+                se_linux_state: if node.machine.spec.image.enforces_selinux {
+                    2
+                } else {
+                    0
+                },
                 ..specs::SecurityState::default()
             };
             let owner = "runtime.SecurityStateController";
@@ -206,14 +216,19 @@ fn extensions(node: &Node) -> Vec<Draft> {
 
 /// Talos reports no error while it repeats a pull, nor after it has taken the partitions of a failed installer for an installation.
 fn installation(node: &Node) -> Option<Draft> {
+    let error = node.read(|state| state.final_install_error);
     let (phase, word) = node.read(|state| {
         let install = state.config.as_ref()?.install.as_ref()?;
         matches!(install, Install::Expression { .. }).then(|| match state.system_disk() {
+            _ if error.is_some() => (4, "failed"),
             None => (1, "installing"),
             Some(_) => (2, "installed"),
         })
     })?;
-    let (error, yaml) = (String::new(), format!("phase: {word}\n"));
+    let (error, yaml) = (
+        error.map_or_default(str::to_owned),
+        format!("phase: {word}\n"),
+    );
     Some(Draft::new(
         "runtime",
         "UnattendedInstallStatuses.runtime.talos.dev",
@@ -367,7 +382,12 @@ pub fn services(node: &Node) -> Vec<Service> {
         (true, false) => Service::preparing("cri"),
         (false, _) => Service::waiting("cri"),
     });
-    if control_plane {
+    // The controllers load the service only when they have settings and data for it.
+    let is_loaded = node.read(|state| {
+        !state.has_etcd_controllers()
+            || (state.member.is_some() && state.membership.service.is_some())
+    });
+    if control_plane && is_loaded {
         services.push(match (etcd, etcd_unhealthy(node)) {
             (true, false) => Service::running("etcd"),
             (true, true) => Service::unhealthy("etcd"),

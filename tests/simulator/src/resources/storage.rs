@@ -28,6 +28,9 @@ pub fn volume_labels(node: &Node) -> Vec<String> {
     volumes(node).into_iter().map(|volume| volume.id).collect()
 }
 
+/// `ENCRYPTION_KEY_TPM`.
+const TPM_KEY: i32 = 3;
+
 /// Only user volumes have a configuration, because no client reads the others.
 fn configs(node: &Node) -> Vec<Draft> {
     if node.read(|state| state.config.is_none()) {
@@ -61,11 +64,22 @@ fn configs(node: &Node) -> Vec<Draft> {
         r#type: 1,
         lock_to_state: true,
     };
+    let tpm_key = specs::EncryptionKey {
+        slot: 0,
+        r#type: TPM_KEY,
+        lock_to_state: false,
+    };
+    let declared = node
+        .read(|state| Some(state.config.as_ref()?.volumes.clone()))
+        .unwrap_or_default();
+    let with_tpm = declared.iter().filter(|volume| volume.has_tpm_key);
+    let with_tpm = with_tpm.filter_map(|volume| Some(volume.id.strip_prefix("u-")?.to_owned()));
     let spec = &node.machine.spec;
     let plain = spec.user_volumes.iter().map(|name| draft(name, Vec::new()));
     let locked = spec.locked_volumes.iter();
     plain
         .chain(locked.map(|name| draft(name, vec![key])))
+        .chain(with_tpm.map(|name| draft(&name, vec![tpm_key])))
         .collect()
 }
 
@@ -159,6 +173,17 @@ fn declared_volume(node: &Node, volume: &UserVolume) -> Volume {
         Some(UserPartition { created, .. }) if created.elapsed() < creation => {
             Volume::waiting(&volume.id)
         }
+        Some(partition)
+            if volume.has_tpm_key && !node.read(|state| state.has_opened(&volume.id)) =>
+        {
+            let why = if node.read(|state| state.is_tpm_locked) {
+                "error formatting and encrypting volume: failed to lock PCR 11, as it is in the wrong state, a reboot might be required"
+            } else {
+                "error formatting and encrypting volume: open /run/systemd/tpm2-pcr-public-key.pem: no such file or directory"
+            };
+            let location = format!("/dev/{}", partition_name(&partition.disk, partition.index));
+            Volume::failed_at(&volume.id, why, location)
+        }
         Some(UserPartition { created, .. })
             if volume.is_encrypted && created.elapsed() < creation * 2 =>
         {
@@ -184,8 +209,13 @@ impl Volume {
     }
 
     fn failed(id: &str, why: &str) -> Self {
+        Self::failed_at(id, why, String::new())
+    }
+
+    fn failed_at(id: &str, why: &str, location: String) -> Self {
         let spec = specs::VolumeStatus {
             phase: 1,
+            location,
             error_message: why.to_owned(),
             ..specs::VolumeStatus::default()
         };
@@ -193,7 +223,7 @@ impl Volume {
             id: id.to_owned(),
             user: false,
             proto: spec.encode_to_vec(),
-            yaml: format!("phase: failed\ntype: partition\nerrorMessage: {why}\n"),
+            yaml: format!("phase: failed\ntype: partition\nerrorMessage: {why:?}\n"),
         }
     }
 

@@ -26,7 +26,7 @@ use crate::request::{
 use crate::review::denial::FailedLookup;
 use crate::rules::applied_annotations;
 use crate::rules::blank;
-use crate::rules::versions::{Minor, NEWEST_CONTRACT};
+use crate::rules::versions::{Minor, NEWEST_TALOS};
 use ichor_certs::bundle::ValueError;
 use ichor_crds::{
     ABANDON, ADOPTED, RETRY, TalosCluster, TalosClusterSpec, TalosConfigPatch, TalosMachine,
@@ -87,6 +87,7 @@ impl AdmissionKind for TalosCluster {
     const RULES: &'static [Rule<Self>] = &[
         upgrade::one_minor_at_a_time,
         shape::machines_support_contract,
+        shape::keeps_authentication,
         shape::immutable_networks,
         networks::machines_outside_networks,
         bundle::caller_may_read,
@@ -257,5 +258,5 @@ async fn machines(
 
 /// The newest contract that a version supports.
 fn contract(version: &str) -> Option<String> {
-    Minor::of(version).map(|minor| minor.min(NEWEST_CONTRACT).to_string())
+    Minor::of(version).map(|minor| minor.min(NEWEST_TALOS).to_string())
 }

@@ -6,8 +6,9 @@ use super::{Facts, Snapshot};
 use crate::review::field::FieldError;
 use crate::rules::endpoint::Endpoint;
 use crate::rules::versions::Minor;
+use ichor_core::common::version::Feature;
 use ichor_core::common::warning::{Warning, WarningKind};
-use ichor_core::config::patch_text::{SPLIT_CONTRACT, contract_of};
+use ichor_core::config::patch_text::contract_of;
 use ichor_crds::{Cidr, CidrError, NodeAddress, TalosClusterSpec};
 use ichor_machineconfig::subnet_problems;
 use std::net::IpAddr;
@@ -75,7 +76,10 @@ pub(super) fn fit_contract(facts: &Facts) -> Vec<FieldError> {
     // Another rule has already named what is wrong with these networks.
     let spec = spec.filter(|_| !is_stored && networks(facts).is_empty());
     let errors = spec.into_iter().flat_map(problems).map(|problem| {
-        let why = format!("under contract {SPLIT_CONTRACT}, Talos rejects {problem}");
+        let why = format!(
+            "under contract {}, Talos rejects {problem}",
+            Feature::KubernetesDocuments.since()
+        );
         FieldError::forbidden("spec.network", why)
     });
     errors.collect()
@@ -88,13 +92,14 @@ pub(super) fn unfit_for_next_contract(snapshot: &Snapshot) -> Option<Warning> {
     let is_new = facts.old().is_none_or(|old| old.network != spec.network);
     let problem = problems(spec).into_iter().next().filter(|_| is_new)?;
     let text = format!(
-        "this cluster can never get contract {SPLIT_CONTRACT}, under which Talos rejects {problem}"
+        "this cluster can never get contract {}, under which Talos rejects {problem}",
+        Feature::KubernetesDocuments.since()
     );
     Some(Warning::at("spec.network", WarningKind::Lasting, text))
 }
 
 fn has_split_contract(spec: &TalosClusterSpec) -> bool {
-    Minor::of_release(contract_of(spec)) >= Minor::of_release(SPLIT_CONTRACT)
+    Feature::KubernetesDocuments.is_in_contract(contract_of(spec))
 }
 
 fn problems(spec: &TalosClusterSpec) -> Vec<String> {

@@ -5,7 +5,11 @@ use super::{Facts, Snapshot};
 use crate::review::field::FieldError;
 use crate::review::object_names::validate_reference;
 use crate::rules::schematic::validate_schematic;
-use crate::rules::versions::{Minor, NEWEST_CONTRACT, OLDEST_TALOS};
+use crate::rules::versions::{Minor, NEWEST_TALOS, OLDEST_TALOS};
+use ichor_core::common::version::Feature;
+use ichor_core::config::contract::missing_patches;
+use ichor_core::config::fleet::Fleet;
+use ichor_crds::TalosCluster;
 use ichor_crds::TalosClusterSpec;
 
 pub(super) fn secret_name(facts: &Facts) -> Vec<FieldError> {
@@ -69,7 +73,9 @@ pub(super) fn etcd_partition(facts: &Facts) -> Vec<FieldError> {
             .version_contract
             .as_ref()
             .and_then(|it| Minor::of(&format!("{it}.0")));
-        size.is_some() && contract.or(Minor::of(&spec.talos_version)) < Some(Minor::new(1, 14))
+        size.is_some()
+            && contract.or(Minor::of(&spec.talos_version))
+                < Some(Feature::EtcdPartition.since().minor)
     };
     let why = "needs Talos and spec.versionContract v1.14 or later; remove it, or raise them";
     let error = FieldError::forbidden("spec.controlPlane.etcdPartitionSize", why);
@@ -95,8 +101,8 @@ pub(super) fn contract(facts: &Facts) -> Vec<FieldError> {
     let minor = Minor::of(&format!("{text}.0"));
     let talos = Minor::of(&spec.talos_version);
     let why = match (minor, talos) {
-        (Some(minor), _) if !minor.is_contract() => {
-            format!("Ichor supports the contracts {OLDEST_TALOS} to {NEWEST_CONTRACT}")
+        (Some(minor), _) if !minor.is_known_talos() => {
+            format!("Ichor supports the contracts {OLDEST_TALOS} to {NEWEST_TALOS}")
         }
         (Some(minor), Some(talos)) if minor > talos => {
             format!(
@@ -123,7 +129,7 @@ pub(super) fn raised_contract(facts: &Facts) -> Option<Minor> {
 pub(super) fn machines_support_contract(snapshot: &Snapshot) -> Vec<FieldError> {
     let facts = &snapshot.facts;
     // An unsupported contract has its own error.
-    let supported = raised_contract(facts).filter(|contract| contract.is_contract());
+    let supported = raised_contract(facts).filter(|contract| contract.is_known_talos());
     let (Some(contract), Some(spec)) = (supported, facts.spec()) else {
         return Vec::new();
     };
@@ -161,4 +167,26 @@ pub(super) fn immutable_networks(snapshot: &Snapshot) -> Vec<FieldError> {
     let why = "the networks of a cluster with machines cannot change; leave it with ichor cluster leave, edit the machines with talosctl, and adopt it again";
     let error = refused.map(|_| FieldError::forbidden("spec.network", why));
     error.into_iter().collect()
+}
+
+/// Rejects a new contract under which the stored patches open the API server to anonymous requests. The controller
+/// checks this again, also for patches from Secrets and for those that are still to come.
+pub(super) fn keeps_authentication(snapshot: &Snapshot) -> Vec<FieldError> {
+    let (facts, findings) = (&snapshot.facts, &snapshot.findings);
+    let (Some(new), Some(old), Some(Ok(patches))) = (facts.spec(), facts.old(), &findings.patches)
+    else {
+        return Vec::new();
+    };
+    let patches = patches.iter().map(|patch| &***patch);
+    let patches = patches.filter(|patch| patch.spec.cluster_ref.name == facts.name);
+    if missing_patches(new, patches.clone().map(|patch| &patch.spec)).is_some() {
+        return Vec::new();
+    }
+    let machines = findings.machines.iter().map(|machine| &***machine);
+    let clusters = [old, new].map(|spec| TalosCluster::new(&facts.name, spec.clone()));
+    let [before, after] = clusters
+        .each_ref()
+        .map(|cluster| Fleet::new(cluster, machines.clone(), patches.clone(), []));
+    let refusal = after.contract_refusal(&before);
+    Vec::from_iter(refusal.map(|why| FieldError::forbidden("spec.versionContract", why)))
 }

@@ -225,7 +225,7 @@ async fn versions_are_supported_and_compatible() {
             "v1.13.0",
             "v1.36.0",
             "v1.8",
-            "spec.versionContract: Invalid value: \"v1.8\": Ichor supports the contracts v1.9 to v1.14",
+            "spec.versionContract: Invalid value: \"v1.8\": Ichor supports the contracts v1.9 to v1.15",
         ),
     ] {
         let changes = [
@@ -765,6 +765,36 @@ async fn a_new_contract_warns_about_invalid_patches() {
     update(stub(vec![large("a"), large("b")]), &old, &new)
         .await
         .check_warning("TalosConfigPatch \"a\" (and up to 1 more)");
+}
+
+#[tokio::test]
+async fn a_new_contract_keeps_the_limit_on_anonymous_requests() {
+    let text = "{apiVersion: v1alpha1, kind: KubeAuthenticationConfig, configuration: {jwt: [{issuer: {url: 'https://a'}}]}}";
+    let stub = || {
+        let patch = json!({"clusterRef": {"name": "prod"}, "target": {"role": "controlplane"}, "patch": text});
+        let spec = json!({"approval": "Approved", "clusterRef": {"name": "prod"}, "role": "controlplane", "identity": {"uuid": "a"}, "install": {"disk": "/dev/sda"}});
+        let mut stub = Stub::default();
+        stub.objects.insert(
+            "talosconfigpatches",
+            vec![object("TalosConfigPatch", "p", patch)],
+        );
+        stub.objects
+            .insert("talosmachines", vec![object("TalosMachine", "a", spec)]);
+        stub
+    };
+    let with_contract = |contract| {
+        let fields = [
+            ("/spec/talosVersion", json!("v1.15.0")),
+            ("/spec/versionContract", json!(contract)),
+        ];
+        with(cluster("prod"), &fields)
+    };
+    let (old, new) = (with_contract("v1.14"), with_contract("v1.15"));
+    update(stub(), &old, &new).await.check("drops anonymous");
+    update(stub(), &new, &old).await.check("");
+    // A migration announces the patches that follow the cluster.
+    let migrated = with(new, &[("/spec/contractPatches", json!(2))]);
+    update(stub(), &old, &migrated).await.check("");
 }
 
 /// [declare-in-any-order]: a folder may contain the machines and patches of a cluster before the cluster.

@@ -7,6 +7,7 @@ use crate::rules::installer_image::{overlay_warning, unpublished_image_warning};
 use ichor_core::cluster::warnings::PlanWarning;
 use ichor_core::common::text::namespace_flag;
 use ichor_core::common::warning::{Warning, WarningKind};
+use ichor_core::config::contract::missing_patches;
 use ichor_core::config::lifetime::spelling_suggestion;
 use ichor_core::setup::discovery::DISCOVER_NOW;
 use ichor_crds::{ABANDON, Acceptance, RETRY, TalosClusterSpec};
@@ -110,7 +111,7 @@ pub(super) fn patches(snapshot: &Snapshot) -> Option<Warning> {
     let new = new_contract(&snapshot.facts)?;
     let old = snapshot.facts.old();
     let patches = match snapshot.findings.patches.as_ref()? {
-        Ok(patches) => patches.iter(),
+        Ok(patches) => patches.iter().map(|patch| &***patch),
         Err(unknown) => {
             return Some(
                 format!(
@@ -122,14 +123,7 @@ pub(super) fn patches(snapshot: &Snapshot) -> Option<Warning> {
         }
     };
     let its = patches.filter(|patch| patch.spec.cluster_ref.name == snapshot.facts.name);
-    // During a migration, machines wait for the patches that are still to come [contract-with-patches].
-    let moved = its
-        .clone()
-        .filter(|patch| patch.spec.contract == new.version_contract);
-    let announced = new
-        .contract_patches
-        .and_then(|count| usize::try_from(count).ok());
-    if announced.is_some_and(|count| moved.count() < count) {
+    if missing_patches(new, its.clone().map(|patch| &patch.spec)).is_some() {
         return None;
     }
     let (mut broken, mut first, mut tried, mut left) = (0, None, 0, 0);

@@ -11,6 +11,7 @@ use ichor_core::config::image::has_other_schematic;
 use ichor_core::config::patch_text::allowed;
 use ichor_core::config::target::applies;
 use ichor_crds::{MachineRole, TalosConfigPatchSpec, TalosMachine};
+use ichor_machineconfig::Merging;
 use ichor_machineconfig::{Allowed, CONTRACTS, Config, Patch, sample};
 
 /// Warns about values that Talos accepts but cannot use. The warning names the first such setting,
@@ -72,6 +73,6 @@ fn apply_to_sample(snapshot: &Snapshot, spec: &TalosConfigPatchSpec) -> Option<C
     let contracts = known.as_ref().map_or(CONTRACTS, std::slice::from_ref);
     contracts.iter().rev().find_map(|contract| {
         let base = sample(contract, role != Some(MachineRole::Worker))?;
-        patch.apply_skipping(base).ok()
+        patch.apply_skipping(base, Merging::of(contract)).ok()
     })
 }

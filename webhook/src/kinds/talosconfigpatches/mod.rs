@@ -1,6 +1,7 @@
 //! Admission of talosconfigpatches [patches-keep-trust]. A patch gives root access to the node; RBAC controls who may
 //! write one.
 
+mod containers;
 mod ignored;
 mod installer;
 mod render;
@@ -39,7 +40,7 @@ pub(crate) struct Findings {
     source: secret::Source,
     sources: Sources,
     block_verdicts: Option<Arc<BlockVerdicts>>,
-    /// Whether the caller may read the secrets bundle. Only asked if the patch mentions access to the Talos API.
+    /// Whether the caller may read the secrets bundle. Only asked if the patch mentions access to the Talos API, or a container.
     may_read_bundle: bool,
     /// Set by the rule, for the warnings.
     verdict: OnceLock<Verdict>,
@@ -65,7 +66,7 @@ impl AdmissionKind for TalosConfigPatch {
     type Findings = Findings;
 
     const FIELDS: &'static [FieldRule<Self>] = &[references, contract, target, blank::target];
-    const RULES: &'static [Rule<Self>] = &[secret::readable, render::patch];
+    const RULES: &'static [Rule<Self>] = &[secret::readable, containers::api_access, render::patch];
     const WARNINGS: &'static [WarningRule<Self>] = warnings![
         existing_cluster,
         blank::wide_target,
@@ -108,8 +109,10 @@ impl AdmissionKind for TalosConfigPatch {
         // Before the cluster exists, any Secret may become its bundle.
         let found = cluster.as_ref().and_then(ClusterLookup::found);
         let bundle = found.map_or("", |it| &it.spec.secrets_bundle_ref.name);
-        let may_read_bundle =
-            spec.patch.contains("TalosAPIAccess") && lookups.may_get_secret(bundle).await?;
+        let grants_access = ["TalosAPIAccess", containers::KIND]
+            .iter()
+            .any(|word| spec.patch.contains(word));
+        let may_read_bundle = grants_access && lookups.may_get_secret(bundle).await?;
         Ok(Findings {
             cluster,
             source,

@@ -335,6 +335,49 @@ async fn api_access_for_pods_requires_the_right_to_read_the_bundle() {
         .check_warning("");
 }
 
+/// [patches-keep-trust]
+#[tokio::test]
+async fn api_access_for_a_container_requires_the_right_to_read_the_bundle() {
+    let container = |image: &str, security: &str| {
+        format!(
+            "{{apiVersion: v1alpha1, kind: ContainerConfig, name: a, image: example.com/{image}, security: {{{security}}}}}"
+        )
+    };
+    let text = container("a", "machinedAccess: true");
+    let refused = "requires verb \"get\" on the Secret with the secrets bundle";
+    for role in ["controlplane", "worker"] {
+        let new = with(patch(&text), &[("/spec/target", json!({"role": role}))]);
+        create(Stub::default(), &new).await.check("");
+        create(without_secrets(), &new).await.check(refused);
+    }
+    let mut beside = without_secrets();
+    let other = with(patch(&text), &[("/metadata/name", json!("other"))]);
+    beside.objects.insert("talosconfigpatches", vec![other]);
+    create(beside, &patch(&container("b", "")))
+        .await
+        .check(refused);
+    create(without_secrets(), &patch(&container("b", "")))
+        .await
+        .check("");
+    let escaped = container("a", r#""machined\x41ccess": true"#);
+    create(without_secrets(), &patch(&escaped))
+        .await
+        .check(refused);
+    for (new, want) in [
+        (stored(&format!("{text}\n---\n{GOOD}")), ""),
+        (stored(&container("a", "machinedAccess: false")), ""),
+        (stored(&container("other", "machinedAccess: true")), refused),
+        (
+            with(stored(&text), &[("/spec/priority", json!(5))]),
+            refused,
+        ),
+    ] {
+        update(without_secrets(), &stored(&text), &new)
+            .await
+            .check(want);
+    }
+}
+
 /// [caller-must-read-secret] [never-show-secrets]
 #[tokio::test]
 async fn a_patch_from_a_secret_is_judged_like_any_other() {
@@ -354,6 +397,7 @@ async fn a_patch_from_a_secret_is_judged_like_any_other() {
         ("machine: {hunter2: a}", "Secret s: line 1 is not a field of Talos"),
         ("machine: {files: [{op: create, path: /opt/hunter2}]}", "because (hidden) is outside /var"),
         ("machine: {features: {kubernetesTalosAPIAccess: {enabled: true}}}", "move it from the Secret"),
+        ("{apiVersion: v1alpha1, kind: ContainerConfig, name: a, image: example.com/a, security: {machinedAccess: true}}", ""),
         ("machine:\n  env:\n    A: hunter2\0", "Secret s: the file is not text"),
     ];
     for (text, want) in cases {

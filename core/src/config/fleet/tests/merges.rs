@@ -1,6 +1,8 @@
 //! Two patches that Ichor merges differently than Talos are refused [patch-like-talos].
 
 use super::*;
+use crate::config::contract;
+use ichor_crds::SettingsRecord;
 
 const ISSUER_A: &str = "{jwt: [{issuer: {url: 'https://a'}}]}";
 const ISSUER_B: &str = "{jwt: [{issuer: {url: 'https://b'}}]}";
@@ -35,10 +37,17 @@ fn for_control_planes(name: &str, text: &str) -> TalosConfigPatch {
 
 /// Returns the refusals for a change of the stored patches.
 fn refusals(old: &[&TalosConfigPatch], new: &[&TalosConfigPatch]) -> String {
-    let cluster = cluster();
+    refusals_in(&cluster(), old, new)
+}
+
+fn refusals_in(
+    cluster: &TalosCluster,
+    old: &[&TalosConfigPatch],
+    new: &[&TalosConfigPatch],
+) -> String {
     let machines = machines();
-    let old = Fleet::new(&cluster, &machines, old.iter().copied(), []);
-    let new = Fleet::new(&cluster, &machines, new.iter().copied(), []);
+    let old = Fleet::new(cluster, &machines, old.iter().copied(), []);
+    let new = Fleet::new(cluster, &machines, new.iter().copied(), []);
     let pairs = machines.iter().map(|machine| (machine, machine));
     new.judge_change(&old, pairs, Weight::Incomplete)
         .refusals
@@ -151,5 +160,101 @@ fn only_a_result_that_differs_from_talos_is_a_conflict() {
         let patches: Vec<_> = patches.iter().collect();
         let refusal = refusals(&patches[..patches.len() - 1], &patches);
         assert_eq!(!refusal.is_empty(), is_refused, "{texts:?}: {refusal}");
+    }
+}
+
+#[test]
+fn a_merge_that_loses_or_doubles_a_value_is_refused_unless_the_contract_merges_as_talos() {
+    let volume = "VolumeConfig, name: EPHEMERAL";
+    let selected = document(
+        volume,
+        "provisioning",
+        "{diskSelector: {match: system_disk}, minSize: 2GiB}",
+    );
+    let encrypted = document(
+        volume,
+        "encryption",
+        "{provider: luks2, keys: [{slot: 0, nodeID: {}}]}",
+    );
+    let domains = |list| {
+        document(
+            "ResolverConfig",
+            "searchDomains",
+            &format!("{{domains: {list}}}"),
+        )
+    };
+    let oom = |field, value| document("OOMConfig", field, value);
+    for (earlier, later, lost) in [
+        (selected.clone(), encrypted, "minSize"),
+        (
+            selected,
+            document(volume, "provisioning", "{maxSize: 9GiB}"),
+            "diskSelector",
+        ),
+        (
+            oom("triggerExpression", "'memory_full_avg10 > 12.0'"),
+            oom("sampleInterval", "1s"),
+            "triggerExpression",
+        ),
+        (domains("[a.example]"), domains("[b.example]"), "domains"),
+        (domains("[a.example]"), domains("[]"), "domains"),
+        (
+            document(CONTAINER, "args", "[a]"),
+            document(CONTAINER, "args", "[b]"),
+            "args",
+        ),
+    ] {
+        let [a, b] =
+            [("a", &earlier), ("b", &later)].map(|(name, text)| for_control_planes(name, text));
+        let refusal = refusals(&[&a], &[&a, &b]);
+        assert!(refusal.contains(lost), "{later}: {refusal}");
+        let edited = for_control_planes("b", &format!("# why\n{later}"));
+        assert_eq!(refusals(&[&a, &b], &[&a, &edited]), "", "{later}");
+        assert_eq!(
+            refusals_in(&exact_cluster(), &[&a], &[&a, &b]),
+            "",
+            "{later}"
+        );
+    }
+}
+
+fn exact_cluster() -> TalosCluster {
+    let mut cluster = cluster();
+    "v1.15.0".clone_into(&mut cluster.spec.talos_version);
+    cluster
+}
+
+#[test]
+fn a_contract_may_not_drop_the_limit_on_anonymous_requests() {
+    let (machines, clusters) = (machines(), [cluster(), exact_cluster()]);
+    let limited = "{jwt: [], anonymous: {enabled: true, conditions: [{path: /readyz}]}}";
+    for (configuration, is_refused) in [(ISSUER_A, true), (limited, false)] {
+        let patches = [for_control_planes("a", &authentication(configuration))];
+        let [old, new] = clusters
+            .each_ref()
+            .map(|cluster| Fleet::new(cluster, &machines, &patches, []));
+        assert_eq!(new.contract_refusal(&old).is_some(), is_refused);
+
+        // The controller refuses it, too, because admission may not have seen the patch.
+        let mut objects = objects(&machines[0], &patches);
+        let runs = objects.render(None, &secrets()).expect("a render");
+        objects.cluster = exact_cluster();
+        objects.machine.status.get_or_insert_default().settings = Some(Box::new(SettingsRecord {
+            contract: Some("v1.14".to_owned()),
+            ..SettingsRecord::default()
+        }));
+        let update = objects.update(&runs, &secrets()).expect("an update");
+        let checked =
+            |objects: &Objects| contract::check(objects, std::iter::empty(), &runs, &update);
+        assert_eq!(checked(&objects).is_err(), is_refused);
+
+        objects.machine.status = None;
+        assert_eq!(checked(&objects).is_err(), is_refused);
+        objects.cluster.spec.contract_patches = Some(1);
+        let waits = checked(&objects).expect_err("a patch is missing");
+        assert!(
+            waits.starts_with("0 of 1 patches for contract v1.15 exist"),
+            "{waits}"
+        );
     }
 }

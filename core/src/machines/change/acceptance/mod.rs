@@ -15,7 +15,6 @@ use crate::config::restarts::may_lose_resolver;
 use crate::config::risks::{change, cluster_settings, of_difference, unknown_changes};
 use crate::config::untried::Untried;
 use crate::last_change::{ChangeState, Content, Failure, unproven_content};
-use crate::machines::change::settings::formerly_unknown_removals;
 use crate::machines::hold::Hold;
 use crate::machines::{Facts, Settings, Upkeep, keys_differ};
 use ichor_crds::conditions::machine as reason;
@@ -128,7 +127,7 @@ pub(crate) fn update_hold(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -
         (reason::AWAITING_ACCEPTANCE, Cause::UnknownSettings)
     } else if !has_known_configuration(facts) {
         (reason::AWAITING_ACCEPTANCE, Cause::UnknownMachine)
-    } else if update.corrections.is_empty() && formerly_unknown_removals(facts, update).is_empty() {
+    } else if update.corrections.is_empty() {
         (reason::AWAITING_ACCEPTANCE, Cause::Risky)
     } else {
         (reason::AWAITING_ACCEPTANCE, Cause::NewRelease)
@@ -240,16 +239,7 @@ fn parts_beyond_revert<'a>(facts: &Facts, update: &'a Update) -> Option<Vec<&'a 
 
 /// Returns the changes that require an acceptance.
 fn risky_changes(facts: &Facts, upkeep: &Upkeep, update: &Update) -> Vec<RiskyChange> {
-    let learned = formerly_unknown_removals(facts, update)
-        .into_iter()
-        .map(of_difference);
-    let mut changes: Vec<RiskyChange> = update
-        .risks
-        .unknown
-        .iter()
-        .cloned()
-        .chain(learned)
-        .collect();
+    let mut changes = update.risks.unknown.clone();
     if is_drift(facts, update) {
         return changes;
     }

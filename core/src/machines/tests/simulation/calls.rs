@@ -1,6 +1,7 @@
 //! What the machines of the simulation respond to their reconciler.
 
 use super::api_server::OpenRecord;
+use super::patches::LIVE_ETCD;
 use super::scenario::Fault;
 use super::world::World;
 use crate::config::configuration::Rendered;
@@ -9,7 +10,8 @@ use crate::machine_reconciler::Unread;
 use crate::machines::tests::{failure, in_maintenance, now, runs};
 use crate::machines::{ApplyPlan, ConfigurationPlan, Connection, DryRun, Reading};
 use crate::talos::calls::{Answer, Cause};
-use crate::talos::health::{Etcd, Node};
+use crate::talos::health::{ApiServer, Etcd, Node};
+use crate::talos::readyz::{self, Probe, Question, Server};
 use ichor_crds::TalosMachineStatus;
 
 impl World {
@@ -44,7 +46,9 @@ impl World {
         if !machine.is_installed {
             return Ok((in_maintenance(number), Connection::Maintenance(())));
         }
-        let etcd = if is_control_plane {
+        let etcd = if machine.runs.stop_etcd() {
+            Etcd::Stopped
+        } else if is_control_plane {
             Etcd::Member
         } else {
             Etcd::NotRead
@@ -60,6 +64,21 @@ impl World {
                 .hash()
                 .clone_into(&mut configuration.hash);
             configuration.version = machine.version;
+            if machine.target.has_live_etcd {
+                seen.talos_version = Some(LIVE_ETCD.to_owned());
+            } // A try of etcd's settings is confirmed by the answer of the API server.
+            if machine.target.has_live_etcd && etcd == Etcd::Member && self.is_inside {
+                let server = Server::Machine("10.5.0.1:6443".parse().expect("an address"));
+                seen.health.api_server = ApiServer::Ready;
+                seen.health.readyz = Some(Probe {
+                    question: Question {
+                        server,
+                        needs_answer: true,
+                    },
+                    answer: readyz::Answer::Ready,
+                });
+            }
+
             if machine.runs.stall() {
                 seen.stage = Some("booting".to_owned());
             }
@@ -134,6 +153,8 @@ impl World {
         self.expose(index, wanted, plan.staged);
         if !plan.staged {
             self.check_order(index);
+            self.check_etcd_restart(index, wanted);
+
             self.check_change_beside_operation(index, wanted);
         }
         let machine = &mut self.machines[index];

@@ -4,6 +4,7 @@ use super::scenario::Fault;
 use super::schedule::let_others_run;
 use super::world::FROM_GIT;
 use super::world::World;
+use crate::cluster::etcd::Etcd;
 use crate::config::configuration::Rendered;
 use crate::config::links::{Links, Network};
 use crate::git::pruned::Count;
@@ -240,6 +241,15 @@ impl Reader for Controller<'_, '_> {
 
     async fn volumes(&self, _: &Self::Running) -> Volumes {
         panic!("a machine without declared volumes costs no call")
+    }
+
+    async fn etcd_members(
+        &self,
+        _: &Self::Cluster,
+        connection: &Self::Running,
+    ) -> Result<Etcd, Unread> {
+        let world = self.read_talos("etcd_members", *connection).await?;
+        Ok(world.etcd(self.index))
     }
 
     async fn kubelet_exits(&self, _: &Self::Running) -> Result<Vec<Timestamp>, Unread> {

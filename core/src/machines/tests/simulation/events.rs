@@ -61,7 +61,7 @@ impl World {
         } else {
             value
         };
-        match self.script.below(62) {
+        match self.script.below(if self.has_live_etcd { 76 } else { 62 }) {
             0..3 => Event::Edit(Setting::Sysctl, live),
             3..7 => Event::Edit(Setting::Env, value),
             7 | 57 => Event::Edit(Setting::Name, or_absent(Value::Sickens)),
@@ -93,6 +93,11 @@ impl World {
             54 => Event::Unstage,
             55..57 => Event::Edit(Setting::Needed, or_absent(Value::Sickens)),
             58..60 => Event::CorrectOne,
+            62..72 if value.is_bad() => Event::Edit(Setting::Etcd, Value::Sickens),
+            62..72 => Event::Edit(Setting::Etcd, value),
+            72..76 if value.is_bad() => Event::Commit(Setting::Etcd, Value::Sickens),
+            72..76 => Event::Commit(Setting::Etcd, value),
+
             _ => Event::Restart,
         }
     }

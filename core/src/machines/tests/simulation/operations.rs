@@ -1,12 +1,12 @@
 //! The operations of the simulation, and what the machines respond to their steps.
 
 use super::controller;
+use super::patches::LIVE_ETCD;
 use super::patches::Patches;
 use super::schedule::Work;
 use super::world::{Machine, World};
 use crate::Parsed;
 use crate::cluster::drain::Drain;
-use crate::cluster::etcd::Etcd;
 use crate::last_change::has_deliverable_change;
 use crate::machines::Actor;
 use crate::machines::change::claims::claims;
@@ -19,9 +19,9 @@ use crate::operations::{
     self, Kind, OperationFacts, Procedure, Report, Settings, acting, is_over, machines_to_read,
     replans,
 };
-use crate::talos::calls::{Answer, Cause, EtcdAnswer, Order, Stage};
+use crate::talos::calls::{Answer, Cause, Order, Stage};
 use crate::talos::controllers::NextBoot;
-use ichor_crds::{EtcdMemberView, MachineOperationPhase, TalosMachine, TalosOperation};
+use ichor_crds::{MachineOperationPhase, TalosMachine, TalosOperation};
 use ichor_machineconfig::{Difference, Effect};
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
@@ -35,14 +35,24 @@ pub const LIMITS: Settings = Settings {
 const DRAIN_LIMIT: Duration = Duration::from_mins(2);
 /// The versions of Talos before and after the upgrade. The first one installs and reboots in one call.
 const VERSIONS: [&str; 2] = ["v1.12.9", "v1.13.9"];
+/// The same for the machines with Talos 1.15.
+const NEW_VERSIONS: [&str; 2] = [LIVE_ETCD, "v1.15.1"];
 
 /// The index of a machine, and the boot with which its connection ends.
 pub type Connection = (usize, u32);
 
 impl World {
+    fn versions(&self) -> [&'static str; 2] {
+        if self.has_live_etcd {
+            NEW_VERSIONS
+        } else {
+            VERSIONS
+        }
+    }
+
     /// Starts the upgrade, unless the cluster has had one. Returns whether it was started.
     pub fn start_upgrade(&mut self) -> bool {
-        let block = json!({"version": VERSIONS[1], "image": "installer"});
+        let block = json!({"version": self.versions()[1], "image": "installer"});
         let is_first = self
             .operations
             .iter()
@@ -273,18 +283,8 @@ impl World {
         let index = machines.position(|machine| machine.object.name_any() == task.entry.name);
         let index = index.expect("a machine");
         let machine = &self.machines[index];
-        let member = |member: usize| EtcdMemberView {
-            id: member.to_string(),
-            healthy: !self.machines[member].runs.kill(),
-            ..EtcdMemberView::default()
-        };
         let mut fake = Fake {
-            etcd: self.is_control_plane(index).then(|| Etcd {
-                answer: EtcdAnswer::Answers,
-                own: Some(index.to_string()),
-                members: (0..self.control_planes).map(member).collect(),
-                ..Etcd::default()
-            }),
+            etcd: self.is_control_plane(index).then(|| self.etcd(index)),
             problem: machine
                 .is_sick()
                 .then(|| "the Node is not ready".to_owned()),
@@ -293,7 +293,7 @@ impl World {
             ..Fake::on_boot(&machine.boot.to_string(), (index, machine.boot))
         };
         fake.report.is_control_plane = self.is_control_plane(index);
-        VERSIONS[usize::from(machine.is_upgraded)].clone_into(&mut fake.report.version);
+        self.versions()[usize::from(machine.is_upgraded)].clone_into(&mut fake.report.version);
         if machine.runs.stall()
             && let Presence::Running { stage, .. } = &mut fake.presence
         {
@@ -359,7 +359,7 @@ fn next_boot(machine: &Machine, wanted: Patches) -> Result<NextBoot, String> {
         current: Some(String::new()),
         rendered: None,
         effect: Effect::Immediate,
-        is_live_since_1_14: false,
+        live_since: None,
         note: None,
     };
     let next = if has_deliverable_change(&machine.object) {

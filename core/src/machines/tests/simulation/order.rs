@@ -1,7 +1,7 @@
 //! Requires that changes and operations reach the control planes in a safe order.
 
 use super::controller::LIMITS;
-use super::patches::Patches;
+use super::patches::{Patches, Setting};
 use super::world::{Machine, ROUND, World};
 use crate::last_change::ChangeState;
 
@@ -32,7 +32,8 @@ impl World {
                 .flat_map(|machine| &machine.recent)
                 .any(|part| part.0 == setting)
         };
-        let is_new = wanted != runs
+        let is_for_workers = wanted.changed(runs).any(|at| at != Setting::Etcd as usize);
+        let is_new = is_for_workers
             && wanted
                 .parts_since(runs)
                 .all(|part| !self.sent.contains(&part) && !is_unproven(part.0));
@@ -52,6 +53,18 @@ impl World {
         self.require(
             !(is_new && passes_worker),
             "a control plane gets a change before a healthy worker",
+        );
+    }
+
+    /// Requires that no working member of etcd restarts while another one is down [restart-etcd-with-quorum].
+    pub fn check_etcd_restart(&self, index: usize, next: Patches) {
+        let runs = self.machines[index].runs;
+        let restarts = next.changed(runs).any(|at| at == Setting::Etcd as usize);
+        let is_other_down =
+            (0..self.control_planes).any(|other| other != index && !self.runs_etcd(other));
+        self.require(
+            !(restarts && self.runs_etcd(index) && is_other_down),
+            "a member of etcd restarts while another one is down",
         );
     }
 

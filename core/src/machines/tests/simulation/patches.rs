@@ -10,6 +10,9 @@ use std::cell::RefCell;
 use std::collections::HashMap;
 use std::hash::Hash;
 
+/// The first release that restarts etcd for its settings.
+pub const LIVE_ETCD: &str = "v1.15.0";
+
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Setting {
     Sysctl,
@@ -26,6 +29,9 @@ pub enum Setting {
     Kubelet,
     /// An item of a list that each machine has at the start. Its only other value, `Sickens`, removes it.
     Needed,
+    /// An argument of etcd, which only control planes with Talos 1.15 get. It restarts etcd at once, and
+    /// `Sickens` keeps the member down.
+    Etcd,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -45,7 +51,7 @@ pub enum Value {
 
 /// The value of each setting.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub struct Patches(pub [Value; 8]);
+pub struct Patches(pub [Value; 9]);
 
 /// The index of a setting, and its value.
 pub type Part = (usize, Value);
@@ -58,6 +64,8 @@ pub struct Target {
     pub role: &'static str,
     /// A number that a template puts into the values, so that each machine has its own.
     pub number: Option<usize>,
+    /// Whether it runs Talos 1.15.
+    pub has_live_etcd: bool,
 }
 
 thread_local! {
@@ -91,6 +99,10 @@ impl Patches {
         self.0.contains(&Value::Stalls)
     }
 
+    pub(crate) fn stop_etcd(self) -> bool {
+        self.0[Setting::Etcd as usize] == Value::Sickens
+    }
+
     pub(crate) fn are_usable(self) -> bool {
         !self.0.contains(&Value::Unusable)
     }
@@ -101,7 +113,10 @@ impl Patches {
 
     pub(crate) fn harm_at_once(self) -> bool {
         let is_cured = self.0[Setting::Remedy as usize] == Value::Good;
-        self.kill() || self.stall() || (self.0.contains(&Value::Sickens) && !is_cured)
+        self.kill()
+            || self.stall()
+            || self.stop_etcd()
+            || (self.0.contains(&Value::Sickens) && !is_cured)
     }
 
     /// Returns the settings that have other values than `before`.
@@ -145,7 +160,10 @@ impl Patches {
 
     /// Returns objects with one patch for each setting.
     fn objects(self, target: Target) -> Objects {
-        let mut all = objects(&joined(target.role), "");
+        let mut machine = joined(target.role);
+        machine.status.get_or_insert_default().talos_version =
+            target.has_live_etcd.then(|| LIVE_ETCD.to_owned());
+        let mut all = objects(&machine, "");
         let names = [
             "sysctls",
             "env",
@@ -155,6 +173,7 @@ impl Patches {
             "network",
             "kubelet",
             "needed",
+            "etcd",
         ];
         for (name, value) in names.into_iter().zip(self.0) {
             let shared = format!("{value:?}").to_lowercase();
@@ -169,11 +188,13 @@ impl Patches {
                     json!({"network": {"interfaces": [{"interface": "eth9", "mtu": 1500 + value as u16}]}})
                 }
                 ("kubelet", _) => json!({"kubelet": {"extraArgs": {"key": own}}}),
+                ("etcd", _) => json!({"etcd": {"extraArgs": {"key": own}}}),
                 ("certsans", _) => json!({"certSANs": [own]}),
                 ("nodelabels", _) => json!({"nodeLabels": {"key": shared}}),
                 _ => json!({(name): {"key": own}}),
             };
-            let text = json!({"machine": settings}).to_string();
+            let section = if name == "etcd" { "cluster" } else { "machine" };
+            let text = json!({(section): settings}).to_string();
             let mut patch = objects(&all.machine, &text).patches.remove(0);
             patch.metadata.name = Some(name.to_owned());
             all.patches.push(patch);

@@ -54,6 +54,7 @@ impl World {
             (Setting::Link, 2),
             (Setting::Kubelet, 2),
             (Setting::Needed, 1),
+            (Setting::Etcd, 2),
         ] {
             if self.patches.0[setting as usize].is_bad() {
                 let value = match self.fixed_order {

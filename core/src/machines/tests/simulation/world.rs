@@ -2,17 +2,20 @@
 
 use super::api_server::OpenRecord;
 use super::controller::LIMITS;
-use super::patches::{Part, Patches, Target, Value};
+use super::patches::{Part, Patches, Setting, Target, Value};
 use super::scenario::Fault;
 use super::schedule::Work;
 use super::talos::KubeletController;
 use super::trace::Trace;
+use crate::cluster::etcd::Etcd;
 use crate::common::seeded_tests::Random;
 use crate::git::pruned;
 use crate::machine_reconciler::SharedMemory;
 use crate::machines::Stored;
 use crate::machines::tests::{cluster, configured, machine, now, stored};
+use crate::talos::calls::EtcdAnswer;
 use crate::talos::controllers::{self, Failed, KUBELET_SERVICE, Purpose};
+use ichor_crds::EtcdMemberView;
 use ichor_crds::{AccessMode, TalosCluster, TalosMachine, TalosMachineStatus, TalosOperation};
 use k8s_openapi::jiff::Timestamp;
 use std::cell::Cell;
@@ -207,6 +210,9 @@ pub struct World {
     pub has_lost_process: bool,
     /// Whether a template gives each machine its own values.
     pub has_own_values: bool,
+    /// Whether the machines run Talos 1.15.
+    pub has_live_etcd: bool,
+
     /// Whether the gate learns of the changes of other machines from the store.
     pub has_gate: bool,
     /// The name of the operation that has the disruption lock.
@@ -269,6 +275,7 @@ impl World {
             is_inside: size.is_inside,
             has_lost_process: false,
             has_own_values,
+            has_live_etcd: seed % 7 >= 4,
             has_gate: true,
             lock: None,
             revision: 0,
@@ -314,6 +321,7 @@ impl World {
             target: Target {
                 role,
                 number: self.has_own_values.then_some(self.machines.len()),
+                has_live_etcd: self.has_live_etcd,
             },
             corrected: Vec::new(),
             exists: true,
@@ -384,7 +392,7 @@ impl World {
     /// Whether Ichor runs inside, and the only control plane serves no API.
     pub fn is_ichor_down(&self) -> bool {
         let runs = self.machines[0].runs;
-        self.is_inside && (runs.kill() || runs.stall())
+        self.is_inside && (runs.kill() || runs.stall() || runs.stop_etcd())
     }
 
     pub fn wanted(&self, index: usize) -> Patches {
@@ -395,7 +403,31 @@ impl World {
         for (setting, _) in &self.machines[index].corrected {
             wanted.0[*setting] = Value::Good;
         }
+        if !self.is_control_plane(index) {
+            wanted.0[Setting::Etcd as usize] = Value::Absent;
+        }
         wanted
+    }
+
+    /// Whether the member of etcd on a control plane works.
+    pub fn runs_etcd(&self, index: usize) -> bool {
+        let runs = self.machines[index].runs;
+        !runs.kill() && !runs.stop_etcd()
+    }
+
+    /// Returns the members of etcd, as a control plane sees them.
+    pub fn etcd(&self, index: usize) -> Etcd {
+        let member = |member: usize| EtcdMemberView {
+            id: member.to_string(),
+            healthy: self.runs_etcd(member),
+            ..EtcdMemberView::default()
+        };
+        Etcd {
+            answer: EtcdAnswer::Answers,
+            own: Some(index.to_string()),
+            members: (0..self.control_planes).map(member).collect(),
+            ..Etcd::default()
+        }
     }
 
     pub fn index_of(&self, object: &TalosMachine) -> usize {

@@ -5,7 +5,7 @@
 use super::returned::{has_already_rebooted, is_healthy_after_resume, resume_after_reboot};
 use super::stop::{require_reported_boot, require_stoppable};
 use super::upgrade::Software;
-use super::wipe::{Whereabouts, is_booting_without_etcd, locate_machine};
+use super::wipe::{Whereabouts, awaits_first_etcd, locate_machine};
 use crate::cluster::drain::Drain;
 use crate::cluster::etcd::Etcd;
 use crate::operations::steps::action::{Action, Decision, Drained};
@@ -114,7 +114,7 @@ fn drain_running_machine<F: Proof>(
         return Ok(progress.into());
     }
     let is_skipped = if task.wipes() {
-        is_booting_without_etcd(&report, etcd)
+        awaits_first_etcd(&report, etcd)
     } else {
         task.terms.skips_drain
     };

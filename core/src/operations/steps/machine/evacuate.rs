@@ -4,7 +4,7 @@
 //! [name-lost-claims]. It then lets Longhorn move its replicas to other Nodes.
 
 use super::stop::require_stoppable;
-use super::wipe::{Whereabouts, is_booting_without_etcd, locate_machine};
+use super::wipe::{Whereabouts, awaits_first_etcd, locate_machine};
 use crate::cluster::etcd::Etcd;
 use crate::cluster::volumes::objects::LonghornNode;
 use crate::cluster::volumes::{Fate, Impact, Wipe};
@@ -18,9 +18,11 @@ use crate::operations::steps::rules::PlainStep;
 use crate::operations::steps::task::{Progress, State, Task};
 use crate::operations::steps::{Step, volumes};
 use crate::talos::halt::Halt;
+use crate::talos::hosted;
 use async_trait::async_trait;
 use ichor_crds::conditions::operation::EVACUATING;
 use ichor_crds::{IgnoredProblem, NodeAddress};
+use ichor_machineconfig::Config;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 pub(in crate::operations::steps) struct Evacuate;
@@ -34,6 +36,8 @@ pub(in crate::operations::steps) enum Facts {
     Running {
         report: Box<Report>,
         etcd: Option<Etcd>,
+        /// The disks of virtual machines that the wipe destroys.
+        guest_disks: Vec<String>,
         storage: Box<Storage>,
     },
 }
@@ -73,10 +77,14 @@ impl PlainStep for Evacuate {
         };
         let report = connection.report().clone();
         let etcd = connection.etcd().await?;
+        let configuration = connection.configuration().await?;
+        let config = configuration.and_then(|running| Config::parse(running.text()).ok());
+        let guest_disks = config.as_ref().map_or_default(hosted::lost_in_wipe);
         let storage = match &report.node_name {
-            Some(node) if !is_booting_without_etcd(&report, etcd.as_ref()) => {
+            Some(node) if !awaits_first_etcd(&report, etcd.as_ref()) => {
                 let mut wipe = Wipe::of(node, disk_fate(task));
                 wipe.add(node.clone(), connection.kept_mounts().await?);
+                wipe.guest_disks.clone_from(&guest_disks);
                 match reader.impact(&wipe).await {
                     Some(impact) if impact.moved.is_empty() => Storage::NothingToMove(impact),
                     Some(impact) => {
@@ -94,28 +102,42 @@ impl PlainStep for Evacuate {
         Ok(Facts::Running {
             report: Box::new(report),
             etcd,
+            guest_disks,
             storage: Box::new(storage),
         })
     }
 
     fn decide<F: Proof>(&self, task: &Task, facts: Facts) -> Decision<F> {
-        let storage = match facts {
+        let (storage, guest_disks) = match facts {
             Facts::Wiped => return Ok(task.finished(None).into()),
             Facts::Moved(address) => return Ok(task.unchanged(State::Moved(address)).into()),
             Facts::Running {
                 report,
                 etcd,
+                guest_disks,
                 storage,
             } => {
                 require_stoppable(task, &report, etcd.as_ref())?;
-                storage
+                (storage, guest_disks)
             }
         };
         Ok(match *storage {
-            Storage::WithoutNode => task.finished(None).into(),
+            Storage::WithoutNode if guest_disks.is_empty() => task.finished(None).into(),
+            Storage::WithoutNode => {
+                let impact = Impact {
+                    lost: guest_disks,
+                    ..Impact::default()
+                };
+                await_evacuation(task, Some(&impact), false).into()
+            }
             Storage::Unknown(api_servers) => {
                 api_servers?;
-                await_evacuation(&volumes::with_unknown_impact(task), None, false).into()
+                await_evacuation(
+                    &volumes::with_unknown_impact(task, guest_disks),
+                    None,
+                    false,
+                )
+                .into()
             }
             Storage::NothingToMove(impact) | Storage::Moving(impact, None) => {
                 await_evacuation(task, Some(&impact), false).into()

@@ -1,6 +1,6 @@
 //! Rules about the members of etcd before a control plane stops or leaves (record 0136, "Quorum") [keep-quorum].
 
-use crate::cluster::etcd::Etcd;
+use crate::cluster::etcd::{Etcd, Standing};
 use crate::cluster::quorum::{self, Effect};
 use crate::common::text::{listed, namespace_flag};
 use crate::operations::steps::task::Terms;
@@ -35,13 +35,13 @@ pub(super) fn may_reboot(
 }
 
 /// Whether the machine can leave etcd in a graceful reset. Talos then hands over its virtual IP address first. If another member removes it, the
-/// Kubernetes endpoint is away for a minute.
+/// Kubernetes endpoint is away for a minute, and a learner with Talos 1.15 joins again.
 pub(super) fn leaves_by_itself(etcd: &Etcd) -> bool {
     let mut members = etcd.members.iter();
     let own = members.find(|it| Some(&it.id) == etcd.own.as_ref() && it.healthy && !it.learner);
     let effect = own.map(|own| quorum::effect(&etcd.members, &own.id, true));
     let holds = matches!(effect, Some(Effect::Holds | Effect::OneOfTwo { .. }));
-    etcd.answer == EtcdAnswer::Answers && holds
+    (etcd.answer == EtcdAnswer::Answers && holds) || etcd.standing == Standing::Learner
 }
 
 /// A control plane may be switched off if etcd keeps its quorum without it.

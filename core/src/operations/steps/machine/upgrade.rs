@@ -7,7 +7,7 @@
 
 use crate::MachineExt as _;
 use crate::common::text::listed;
-use crate::common::version::Minor;
+use crate::common::version::Feature;
 use crate::config::image::Upgrade;
 use crate::config::install_settings::InstallSettings;
 use crate::operations::steps::Step;
@@ -19,8 +19,6 @@ use ichor_crds::conditions::reclaim::NOT_READY;
 use ichor_crds::{BootImage, InstallationRecord};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
-/// The first version of Talos with the `LifecycleService`, which installs without a reboot.
-const FIRST_WITH_LIFECYCLE_API: Minor = Minor::new(1, 13);
 /// The maximum number of kernel arguments that the status of an operation stores for a machine.
 const ARGUMENT_COUNT_MAX: usize = 64;
 /// The maximum length of a kernel argument in the status of an operation, in bytes.
@@ -46,7 +44,7 @@ pub(super) const ADVICE_IF_BOOT_STALLS: &str = ". If an extension causes this, c
 /// Whether an upgrade from this version of Talos always drains the Node. Before v1.13, Talos has
 /// only the `Upgrade` call, which cannot skip the drain.
 pub fn always_drains(version: &str) -> bool {
-    Minor::of(version).is_some_and(|minor| minor < FIRST_WITH_LIFECYCLE_API)
+    Feature::LifecycleApi.is_missing_in(version)
 }
 
 /// The software of a machine during a Talos upgrade: the version and image that it runs now, any

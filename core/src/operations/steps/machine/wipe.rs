@@ -4,7 +4,7 @@
 //! changed since the step `Evacuate` checked them.
 
 use super::members::leaves_by_itself;
-use crate::cluster::etcd::Etcd;
+use crate::cluster::etcd::{Etcd, Standing};
 use crate::cluster::volumes::{Fate, Impact, UNKNOWN, Wipe, unconfirmed};
 use crate::operations::steps::action::Decision;
 use crate::operations::steps::error::{ReadResult, StepError};
@@ -51,13 +51,14 @@ pub(super) async fn locate_machine<'a, F>(
     Err(failure.into())
 }
 
-/// Whether the machine is a booting control plane of a cluster in which etcd runs nowhere, as
-/// before the bootstrap. There is then no Kubernetes API to drain it. Only an operation with
+/// Whether the machine is a control plane that still waits for its etcd, in a cluster in which etcd runs
+/// nowhere, as before the bootstrap. There is then no Kubernetes API to drain it. Only an operation with
 /// `force` wipes such a machine.
-pub(super) fn is_booting_without_etcd(report: &Report, etcd: Option<&Etcd>) -> bool {
-    let is_silent =
-        etcd.is_some_and(|etcd| etcd.answer == EtcdAnswer::Silent && etcd.members.is_empty());
-    is_silent && report.is_at("booting")
+pub(super) fn awaits_first_etcd(report: &Report, etcd: Option<&Etcd>) -> bool {
+    etcd.is_some_and(|etcd| {
+        let is_starting = report.is_at("booting") || etcd.standing == Standing::NeverRan;
+        is_starting && etcd.answer == EtcdAnswer::Silent && etcd.members.is_empty()
+    })
 }
 
 /// Whether the control plane can leave etcd by itself, in a graceful reset.

@@ -59,6 +59,8 @@ pub struct EtcdHost {
     pub stage: Stage,
     /// The state of etcd on the machine.
     pub etcd: EtcdData,
+    /// Why the last recovery has failed, as a text that is fit for a status. Talos says that since 1.15.
+    pub recovery_error: Option<String>,
     /// Whether etcd's data directory is a separate partition [name-what-is-wiped].
     pub has_etcd_partition: bool,
     /// Whether the machine has the type `init`, and so starts an empty etcd by itself.

@@ -53,18 +53,22 @@ impl CallingStep for RecoverEtcd {
     }
 
     fn judge<F>(&self, task: &Task, contact: Contact<EtcdHost>) -> Result<Progress<F>, StepError> {
-        let is_request_lost = match contact {
+        let (is_request_lost, error) = match contact {
             Contact::Made(host) if host.etcd == EtcdData::Voting => return Ok(task.finished(None)),
             // The machine has rebooted without starting etcd, so it has lost the Bootstrap.
             Contact::Made(host) => {
-                host.etcd == EtcdData::Blank && host.boot_id != task.entry.boot_id
+                let is_lost = host.etcd == EtcdData::Blank && host.boot_id != task.entry.boot_id;
+                (is_lost, host.recovery_error)
             }
-            Contact::Failed(_) => false,
+            Contact::Failed(_) => (false, None),
         };
         if !is_request_lost && task.waited < task.limits.overdue {
             return Ok(task.watching("the Bootstrap is recorded, and Ichor waits until etcd runs"));
         }
-        let why = "etcd has not started from the snapshot; talosctl service etcd says why. Resume the restore to upload it and start etcd again";
+        let cause = error.as_deref().unwrap_or("talosctl service etcd says why");
+        let why = &format!(
+            "etcd has not started from the snapshot; {cause}. Resume the restore to upload it and start etcd again"
+        );
         let mut progress = fail(task, why);
         // The machine may have rebooted and lost the request, so a resume starts again with the
         // upload of the snapshot.

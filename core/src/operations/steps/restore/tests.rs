@@ -145,3 +145,19 @@ fn a_machine_that_installs_talos_is_not_given_up() {
         assert_eq!(got.contains("abandon"), is_given_up, "{got}");
     }
 }
+
+#[test]
+fn a_failed_recovery_is_named_with_the_error_of_talos() {
+    let mut task = task(Step::RecoverEtcd);
+    task.waited = LIMITS.overdue;
+    task.entry = MachineOperationStatus {
+        recorded_request: Some("Bootstrap".to_owned()),
+        recorded_at: Some(Time(at(0))),
+        boot_id: Some("a".to_owned()),
+        ..MachineOperationStatus::default()
+    };
+    let mut fake = host("a", Blank);
+    fake.host.recovery_error = Some("invalid database".to_owned());
+    let got = outcome(&succeeded(&task, decided(&task, &fake)));
+    assert!(got.contains("from the snapshot; invalid database"), "{got}");
+}

@@ -67,8 +67,8 @@ impl CallingStep for WipeEtcd {
         if host.etcd == EtcdData::Unlisted && self.is_second_round {
             return Ok(wait_or_fail(task, DATA_NOT_LISTABLE).into());
         }
-        // The first round resets a machine even if its etcd has no data. Talos stops trying to join
-        // etcd after 30 minutes, and the reboot makes it try again.
+        // The first round resets a machine even if its etcd has no data. Talos up to 1.14 stops trying to
+        // join etcd after 30 minutes, and the reboot makes it try again.
         let has_rebooted =
             was_requested(Self::METHODS, &task.entry) && host.boot_id != task.entry.boot_id;
         if host.etcd == EtcdData::Blank && (has_rebooted || self.is_second_round) {

@@ -149,6 +149,7 @@ impl<F> Fake<F> {
                 etcd: EtcdData::Worker,
                 has_etcd_partition: false,
                 is_init: false,
+                recovery_error: None,
             },
             api_server_problem: None,
             silent_nodes: Vec::new(),

@@ -21,8 +21,6 @@ pub(super) enum Rule {
     Range(i64, i64),
     /// One of these texts, or an empty one.
     OneOf(&'static [&'static str]),
-    /// A name of an enumeration, which Talos reads in any case.
-    Enumeration(&'static [&'static str]),
     /// A URL with one of these schemes.
     Scheme(&'static [&'static str]),
     /// A text that is empty or passes a test, with a description of such texts.
@@ -59,10 +57,6 @@ impl Rule {
             }
             Self::OneOf(names) => (!text.is_empty() && !names.contains(&text))
                 .then(|| format!("must be {}", names.join(" or "))),
-            Self::Enumeration(names) => {
-                let is_known = names.iter().any(|name| name.eq_ignore_ascii_case(text));
-                (!is_known).then(|| format!("must be {}", names.join(" or ")))
-            }
             Self::Scheme(schemes) => {
                 let scheme = text.split("://").next().unwrap_or_default().to_lowercase();
                 (!text.is_empty() && !schemes.contains(&scheme.as_str()))
@@ -105,9 +99,8 @@ fn is_empty(value: &Value) -> bool {
 }
 
 fn duration_problem(text: &str, least_seconds: i64) -> Option<String> {
-    let Some(nanoseconds) = leaf::duration(text) else {
-        return Some("must be a duration with the units h, m or s, such as 168h or 90s".to_owned());
-    };
+    // A text that is no duration has its own finding.
+    let nanoseconds = leaf::duration(text)?;
     (nanoseconds != 0 && nanoseconds < least_seconds * 1_000_000_000)
         .then(|| format!("must be at least {least_seconds}s"))
 }

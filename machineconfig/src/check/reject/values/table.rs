@@ -1,66 +1,17 @@
-//! Lists what Talos v1.14.0-rc.1 requires of single values (`pkg/machinery/config/types`).
+//! Lists what Talos requires of single values (`pkg/machinery/config/types`).
 
 use super::rule::Rule::{
-    self, DeniedKeys, DisjointPorts, Enumeration, Format, Keys, OneOf, Range, Required, Scheme,
-    Seconds, Text, Unique,
+    self, DeniedKeys, DisjointPorts, Format, Keys, OneOf, Range, Required, Scheme, Seconds, Text,
+    Unique,
 };
 use crate::parse::leaf;
 use crate::parse::yaml::Resolved;
-use crate::talos::schema::Leaf::{Address, ByteSize, Prefix, Size, Url};
+use crate::talos::schema::Leaf::{Address, Prefix};
 use crate::talos::schema::{Leaf, MAIN};
 use ichor_crds::is_object_name;
 
 /// Kinds of documents, and the rules for their fields. `[]` stands for each item of a list.
 type Rules = (&'static [&'static str], &'static [(&'static str, Rule)]);
-
-/// The types of the fields that `data/talos.json` has only as a text, a number or a map. They stay
-/// loose there, because the type decides how a value is merged and written [same-input-same-bytes].
-/// Fields that no patch may set, and CEL expressions, are left out.
-#[rustfmt::skip]
-pub(super) const PARSED: &[Rules] = &[
-    (&["BGPInstanceConfig"], &[
-        ("localASN", UINT32),
-        ("maxPaths", UINT8),
-        ("routeSource", Format(Address)),
-        ("routerID", Format(Address)),
-        ("importRoutes[].prefixes[]", Format(Prefix)),
-        ("neighbors[].address", Format(Address)),
-        ("neighbors[].holdTime", Seconds(0)),
-        ("neighbors[].localASN", UINT32),
-        ("neighbors[].peerASN", UINT32),
-        ("neighbors[].bfd.detectMultiplier", UINT8),
-        ("neighbors[].bfd.receiveInterval", Seconds(0)),
-        ("neighbors[].bfd.transmitInterval", Seconds(0)),
-    ]),
-    (&["ContainerConfig"], &[
-        ("network.mode", OneOf(&["none", "host"])),
-        ("runAs.gid", Range(0, i32::MAX as i64)),
-        ("runAs.uid", Range(0, i32::MAX as i64)),
-        ("security.profile", OneOf(&["restricted", "privileged"])),
-    ]),
-    (&["DiscoveryServiceConfig"], &[("endpoint", Format(Url))]),
-    (&["EtcFileConfig"], &[("mode", UINT32)]),
-    (&["ExistingVolumeConfig", "UserVolumeConfig", "VolumeConfig"], &[
-        ("scrub.interval", Seconds(10)),
-        ("trim.interval", Seconds(0)),
-    ]),
-    (&["FilesystemScrubConfig"], &[("interval", Seconds(10))]),
-    (&["FilesystemTrimConfig"], &[("interval", Seconds(0))]),
-    (&["HTTPProbeConfig"], &[("interval", Seconds(0)), ("timeout", Seconds(0)), ("url", Format(Url))]),
-    (WITH_RESOURCES, &[("resources", Keys(|key| ["requests", "limits"].contains(&key), "requests and limits"))]),
-    (&["KubeExternalManifestConfig"], &[("url", Format(Url))]),
-    (&["KubeFlannelCNIConfig"], &[("backendMTU", UINT32), ("backendPort", PORT)]),
-    (&["LVMLogicalVolumeConfig"], &[
-        ("mirrors", Range(1, u32::MAX as i64)),
-        ("stripes", Range(2, u32::MAX as i64)),
-        ("type", Enumeration(&["linear", "raid0", "raid1", "raid10"])),
-        ("provisioning.maxSize", Format(Size)),
-        ("provisioning.minSize", Format(ByteSize)),
-    ]),
-    (&["RAIDArrayConfig"], &[("level", Enumeration(&["raid1"])), ("metadata", Enumeration(&["1.0", "1.2"]))]),
-    (&["ResolverConfig"], &[("nameservers[].protocol", Enumeration(&["Do53", "DoT", "DoH"]))]),
-    (&["UserVolumeConfig", "VolumeConfig"], &[("filesystem.xfs.minAllocationGroupSize", Format(ByteSize))]),
-];
 
 /// The rules of the `Validate` methods, except those that other modules check.
 #[rustfmt::skip]
@@ -87,7 +38,11 @@ pub(super) const VALIDATED: &[Rules] = &[
     (&["BlackholeRouteConfig"], &[("name", Format(Prefix))]),
     (&["BondConfig"], &[("bondMode", Required), ("links", Required)]),
     (&["CRICustomizationConfig"], &[("name", Text(|name| name != "customization", "another one, because this name is reserved"))]),
-    (&["ContainerConfig"], &[("image", Required)]),
+    (&["ContainerConfig"], &[
+        ("image", Required),
+        ("network.mode", OneOf(&["none", "host"])),
+        ("security.profile", OneOf(&["restricted", "privileged"])),
+    ]),
     (&["DiscoveryServiceConfig"], &[("endpoint", Required), ("endpoint", Scheme(&["https", "http", "grpc"]))]),
     (&["EnvironmentConfig"], &[("variables", Keys(is_variable_name, "names of letters, digits and _ that start with no digit"))]),
     (&["EtcFileConfig"], &[
@@ -96,7 +51,9 @@ pub(super) const VALIDATED: &[Rules] = &[
         ("name", Text(|path| !is_managed_by_talos(path), "a file that Talos does not manage")),
     ]),
     (&["EventSinkConfig"], &[("endpoint", Required), ("endpoint", Text(|endpoint| endpoint.contains(':'), "a host and a port"))]),
+    (&["ExistingVolumeConfig", "UserVolumeConfig", "VolumeConfig"], &[("scrub.interval", Seconds(10))]),
     (&["ExtensionServiceConfig"], &[("configFiles[].content", Required), ("configFiles[].mountPath", Required)]),
+    (&["FilesystemScrubConfig"], &[("interval", Seconds(10))]),
     (&["HTTPProbeConfig", "KubeExternalManifestConfig"], &[("url", Required), ("url", Scheme(&["https", "http"]))]),
     (&["KmsgLogConfig"], &[("url", Required), ("url", Scheme(&["tcp", "udp"])), ("url", Text(ends_with_port, "a URL that ends with a port"))]),
     (&["KubeAPIServerConfig"], &[("extraArgs", DeniedKeys(is_denied_argument, "use a KubeAuthenticationConfig or a KubeAuthorizerConfig"))]),
@@ -113,7 +70,12 @@ pub(super) const VALIDATED: &[Rules] = &[
     (&["KubeStaticPodConfig"], &[("pod", Required)]),
     (&["KubeTalosAPIAccessConfig"], &[("allowedRoles[]", OneOf(API_ROLES))]),
     (&["KubeletConfig"], &[("config", KUBELET_SETTINGS)]),
-    (&["LVMLogicalVolumeConfig"], &[("provisioning.maxSize", Required), ("provisioning.volumeGroup", Required)]),
+    (&["LVMLogicalVolumeConfig"], &[
+        ("mirrors", Range(1, u32::MAX as i64)),
+        ("stripes", Range(2, u32::MAX as i64)),
+        ("provisioning.maxSize", Required),
+        ("provisioning.volumeGroup", Required),
+    ]),
     (&["LVMLogicalVolumeConfig", "LVMVolumeGroupConfig", "RAIDArrayConfig"], &[
         ("name", Required),
         ("name", Text(is_storage_name, "made of letters, digits, - and _")),
@@ -143,8 +105,6 @@ pub(super) const VALIDATED: &[Rules] = &[
     (&["ZswapConfig"], &[("maxPoolPercent", Range(0, 100))]),
 ];
 
-const UINT8: Rule = Range(0, u8::MAX as i64);
-const UINT32: Rule = Range(0, u32::MAX as i64);
 const PORT: Rule = Range(0, u16::MAX as i64);
 const RESOURCES: Rule = Keys(|key| ["cpu", "memory"].contains(&key), "cpu and memory");
 const SUBNET_FILTER: Rule = Text(
@@ -206,27 +166,28 @@ pub(in crate::check::reject) const API_ROLES: &[&str] = &[
 ];
 
 /// The files in `/etc` that Talos writes itself (`runtime/etc_file.go`).
-const MANAGED_FILES: [&str; 7] = [
+const MANAGED_FILES: [&str; 10] = [
     "extensions.yaml",
     "hosts",
+    "iscsi/initiatorname.iscsi",
     "localtime",
     "machine-id",
+    "nvme/hostid",
+    "nvme/hostnqn",
     "os-release",
     "resolv.conf",
     "xattr.conf",
 ];
 
 /// The directories in `/etc` that are reserved for Talos.
-const MANAGED_DIRECTORIES: [&str; 12] = [
+const MANAGED_DIRECTORIES: [&str; 10] = [
     "apparmor",
     "apparmor.d",
     "ca-certificates",
     "cni",
     "cri",
-    "iscsi",
     "kubernetes",
     "lvm",
-    "nvme",
     "pki",
     "selinux",
     "ssl",

@@ -84,6 +84,26 @@ fn upgrades_and_images() {
     ]);
 }
 
+#[test]
+#[rustfmt::skip]
+fn what_talos_1_15_does_differently() {
+    const GUEST: &str = "{apiVersion: v1alpha1, kind: VirtualMachineConfig, name: web, powerState: running, cpu: {count: 1}, memory: {size: 1GiB}}";
+    const ETCD: &str = "cluster: {etcd: {extraArgs: {snapshot-count: '5000'}}}";
+    const SEALED: &str = "{apiVersion: v1alpha1, kind: UserVolumeConfig, name: a, provisioning: {diskSelector: {match: system_disk}, minSize: 1GiB}, encryption: {provider: luks2, keys: [{slot: 0, tpm: {}}]}}";
+    const MOUNT: &str = "{apiVersion: v1alpha1, kind: ExtensionServiceConfig, name: nut, configFiles: [{content: a, mountPath: etc/a}]}";
+    fn previous(files: &mut Files) { files.spec("prod")["talosVersion"] = json!("v1.14.9"); }
+    fn newest(files: &mut Files) { files.spec("prod")["talosVersion"] = json!("v1.15.0"); }
+    let etcd: Edit = |files| files.patch("a", ETCD)["target"] = json!({"role": "controlplane"});
+    check(&[
+        ("a removed guest", |files| { newest(files); files.patch("a", GUEST); }, |files| files.remove("a"), 1, &["- document VirtualMachineConfig web"]),
+        ("etcd", newest, etcd, 1, &["no reboot", "etcd restarts with this change"]),
+        ("two members", |files| { newest(files); files.remove("cp-3"); }, etcd, 1, &["needs a reboot", "etcd has two members"]),
+        ("a TPM key", previous, |files| _ = files.patch("a", SEALED), 1, &["a volume gets a TPM key"]),
+        ("both", previous, |files| { newest(files); files.patch("a", GUEST); }, 1, &["5 reboot\n", "arrive only after the upgrade to Talos v1.15"]),
+        ("an obstacle", |files| { previous(files); files.patch("a", MOUNT); }, newest, 1, &["the upgrade waits until you correct"]),
+    ]);
+}
+
 const FILE: &str = "machine: {files: [{op: create, path: /var/a, content: 'retries=1'}]}";
 const MODULE: &str = "machine: {kernel: {modules: [{name: zfs}]}}";
 const FLAG: &str = "cluster: {apiServer: {extraArgs: {feature-gates: ImageVolume=true}}}";

@@ -33,7 +33,7 @@ pub(crate) async fn run(
     print("\nalice creates the cluster edge. Ichor creates its keys, and stores them in a Secret.");
     let (endpoint, network) = (socket.local_addr()?, subnet.address(0));
     let create = format!(
-        "ichor cluster create edge --endpoint https://{endpoint} --discovery-cidrs {network}/24"
+        "ichor cluster create edge --talos-version v1.15.0 --endpoint https://{endpoint} --discovery-cidrs {network}/24"
     );
     alice
         .show(Step::new(&create).showing(&[" created"]))
@@ -109,7 +109,7 @@ fn machine(subnet: Subnet, (number, host): (u8, &str)) -> NodeSpec {
     NodeSpec {
         name: host.to_owned(),
         address: subnet.address(number),
-        talos_version: "v1.14.0".to_owned(),
+        talos_version: "v1.15.0".to_owned(),
         manufacturer: "Intel".to_owned(),
         product: "NUC".to_owned(),
         serial: Some(format!("G6JY{number}")),

@@ -23,7 +23,7 @@ async fn upgrade(alice: &Person, nodes: &[NodeHandle], worker: &NodeHandle) -> R
         "\nalice upgrades Talos. On edge-worker-1, the new version does not boot, and Talos falls back to the old one.",
     );
     worker.fail_next_boot();
-    let upgrade = "ichor upgrade talos v1.14.3 --cluster edge --yes --watch";
+    let upgrade = "ichor upgrade talos v1.15.1 --cluster edge --yes --watch";
     let output = alice
         .show(
             Step::new(upgrade)
@@ -37,14 +37,14 @@ async fn upgrade(alice: &Person, nodes: &[NodeHandle], worker: &NodeHandle) -> R
         .show(Step::new(&resume).showing(&["edge-worker-1   done", "machines are done"]))
         .await?;
     ensure!(
-        nodes.iter().all(|node| node.talos_version() == "v1.14.3"),
+        nodes.iter().all(|node| node.talos_version() == "v1.15.1"),
         "not all machines were upgraded"
     );
     print(
         "\nShe declares the new version. With upgradePolicy: automatic, this change would have started the upgrade.",
     );
     let declare =
-        r#"kubectl patch taloscluster edge --type=merge -p '{"spec":{"talosVersion":"v1.14.3"}}'"#;
+        r#"kubectl patch taloscluster edge --type=merge -p '{"spec":{"talosVersion":"v1.15.1"}}'"#;
     alice.run(declare).await.map(drop)
 }
 

@@ -132,7 +132,7 @@ async fn start(
     plane: &ControlPlane,
     around: &Surroundings,
 ) -> Result<ExistingCluster> {
-    let machine = |name: &str| ExistingMachine::new(name, "v1.13", "v1.13.9", &[]);
+    let machine = |name: &str| ExistingMachine::new(name, "v1.15", "v1.15.0", &[]);
     let orphan = |name: &str| ExistingMachine {
         // Its name comes from DHCP, so `adopt --add-machine` finds no setting that the objects lack.
         patches: Vec::new(),

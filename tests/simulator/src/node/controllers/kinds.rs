@@ -18,6 +18,8 @@ pub enum Controller {
     RenderConfigs,
     /// Computes the flags of the API server. Before 1.14, it defines all static Pods, too.
     ApiServer,
+    /// Builds the arguments of etcd, from 1.15 on.
+    EtcdService,
     KernelParams,
     Routes,
     ExtraManifests,
@@ -37,7 +39,7 @@ pub struct Attempt {
 
 impl Controller {
     /// The controllers that read the configuration. Each one comes after those whose output it reads.
-    pub const CONFIGURED: [Self; 10] = [
+    pub const CONFIGURED: [Self; 11] = [
         Self::KubeletSpec,
         Self::CriConfig,
         Self::CriRegistry,
@@ -45,6 +47,7 @@ impl Controller {
         Self::Authentication,
         Self::RenderConfigs,
         Self::ApiServer,
+        Self::EtcdService,
         Self::KernelParams,
         Self::Routes,
         Self::ExtraManifests,
@@ -56,7 +59,9 @@ impl Controller {
     /// Returns its name, if a minor version of Talos has it.
     pub fn name(self, minor: u32) -> Option<&'static str> {
         Some(match (self, minor) {
-            (Self::CriRegistry, 14..) | (Self::Scheduler | Self::Authentication, ..14) => {
+            (Self::CriRegistry, 14..)
+            | (Self::EtcdService, ..15)
+            | (Self::Scheduler | Self::Authentication, ..14) => {
                 return None;
             }
             (Self::KubeletSpec, _) => "k8s.KubeletSpecController",
@@ -69,6 +74,7 @@ impl Controller {
             (Self::RenderConfigs, _) => "k8s.RenderConfigsStaticPodController",
             (Self::ApiServer, 14..) => "k8s.ControlPlaneAPIServerFinalController",
             (Self::ApiServer, _) => "k8s.ControlPlaneStaticPodController",
+            (Self::EtcdService, _) => "etcd.ServiceController",
             (Self::KernelParams, _) => "runtime.KernelParamSpecController",
             (Self::Routes, _) => "network.RouteSpecController",
             (Self::ExtraManifests, _) => "k8s.ExtraManifestController",
@@ -108,7 +114,10 @@ impl Controller {
                 &inputs.api_server,
                 r#"APIServerConfigs.kubernetes.talos.dev("kube-apiserver")"#,
             )),
-            Self::ExtraManifests => Some(Attempt::collecting(inputs.manifest_error.clone())),
+            Self::EtcdService => Some(Attempt::new(0, inputs.etcd.has_denied_flag().then(|| {
+r#"error building etcd arguments: extra arg "listen-client-urls" is not allowed"#.to_owned()
+}))),
+Self::ExtraManifests => Some(Attempt::collecting(inputs.manifest_error.clone())),
             Self::KubeletService
             | Self::KubeletStaticPod
             | Self::NodeApply
@@ -199,7 +208,13 @@ fn render_configs(state: &State, inputs: &Inputs, minor: u32) -> Option<Attempt>
     // It waits for the scheduler's configuration. For a missing authentication, it writes an empty file.
     let scheduler = state.controllers.digest(Controller::Scheduler)?;
     let authentication = state.controllers.digest(Controller::Authentication);
-    let all = (audit.digest, scheduler, authentication);
+    // From v1.14.0 on, the version in the API server's Pod leaves out the scheduler's file. The recorded pre-release has it.
+    let is_pre_release = state.slots.running.version.starts_with("v1.14.0-");
+    let all = (
+        audit.digest,
+        is_pre_release.then_some(scheduler),
+        authentication,
+    );
     Some(Attempt::new(digest(&all), audit_error))
 }
 

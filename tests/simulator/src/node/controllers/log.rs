@@ -21,6 +21,12 @@ pub fn failed(time: Timestamp, controller: &str, error: &str) -> String {
     line(time, ERROR, "controller failed", controller, &field)
 }
 
+/// Returns the line for a route that the kernel refuses, in a Talos whose controller goes on.
+pub fn route_error(time: Timestamp, controller: &str, error: &str) -> String {
+    let field = format!(", \"error\": {}", serde_json::Value::from(error));
+    line(time, ERROR, "error syncing routes", controller, &field)
+}
+
 /// Returns the line that follows a failure.
 pub fn restarting(time: Timestamp, controller: &str, pause: Duration) -> String {
     let message = format!("restarting controller in {}", go_duration(pause));

@@ -57,7 +57,7 @@ impl Controllers {
     }
 
     /// Returns whether a controller waits for its next start.
-    fn is_asleep(&self, controller: Controller) -> bool {
+    pub(super) fn is_asleep(&self, controller: Controller) -> bool {
         let backoff = self.failures.get(&controller);
         backoff.is_some_and(|backoff| backoff.is_asleep)
     }
@@ -100,6 +100,11 @@ impl State {
                 self.write_output(controller, attempt.digest);
             }
         }
+    }
+
+    /// From 1.15 on, the controller of routes keeps running after an error, and tries again by itself.
+    fn only_logs_error(&self, controller: Controller) -> bool {
+        controller == Controller::Routes && self.slots.running.minor() >= 15
     }
 
     fn write_output(&mut self, controller: Controller, digest: u64) {
@@ -214,7 +219,11 @@ impl Node {
         let random = interval.mul_f64(rand::random_range(0.5..1.5));
         let pause = state.controller_pause.unwrap_or(random);
         let now = state.clock();
-        let lines = log::failed(now, name, error) + &log::restarting(now, name, pause);
+        let lines = if state.only_logs_error(controller) {
+            log::route_error(now, name, error)
+        } else {
+            log::failed(now, name, error) + &log::restarting(now, name, pause)
+        };
         state.logs.write(log::ID, lines.as_bytes());
         let pause = tokio::time::sleep(pause);
         let node = Arc::clone(self);
@@ -227,8 +236,10 @@ impl Node {
     fn wake(self: &Arc<Self>, controller: Controller, name: &str) {
         let is_client = Controller::CLIENTS.contains(&controller);
         self.change(|state| {
-            let line = log::starting(state.clock(), name);
-            state.logs.write(log::ID, line.as_bytes());
+            if !state.only_logs_error(controller) {
+                let line = log::starting(state.clock(), name);
+                state.logs.write(log::ID, line.as_bytes());
+            }
             if let Some(backoff) = state.controllers.failures.get_mut(&controller) {
                 backoff.is_asleep = false;
             }

@@ -110,7 +110,6 @@ impl<'a> Parser<'a> {
             return Err(self.unexpected());
         }
         self.names.push((variable, element.clone()));
-        self.behind_macro = true;
         let first = self.expression()?;
         let result = if name == "map" {
             let of = if self.accept(",")? {

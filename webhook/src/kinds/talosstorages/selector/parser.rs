@@ -15,7 +15,6 @@ pub(super) fn read(text: &str) -> Result<Type, SelectorError> {
         at: 0,
         end: 0,
         depth: 0,
-        behind_macro: false,
         names: Vec::new(),
     };
     parser.advance()?;
@@ -34,8 +33,6 @@ pub(super) struct Parser<'a> {
     end: usize,
     /// Nesting depth of the current expression.
     depth: usize,
-    /// Whether a macro over elements was parsed before: after one, Talos's library compares numbers of different types.
-    pub(super) behind_macro: bool,
     /// The variables of the enclosing macros, innermost last.
     pub(super) names: Vec<(&'a str, Type)>,
 }
@@ -151,8 +148,6 @@ impl<'a> Parser<'a> {
         self.advance()?;
         let right = self.binary(binds + 1)?;
         let ty = types::operator(sign, &left.ty, &right.ty);
-        let loose = self.behind_macro && types::orders_numbers(sign, &left.ty, &right.ty);
-        let ty = ty.or(loose.then_some(Type::Bool));
         let ty = ty.ok_or_else(|| mismatch(at, sign, &left.ty, &right.ty))?;
         Ok(Part::new(ty, left.at))
     }

@@ -15,7 +15,7 @@ fn valid_disk_selectors_are_accepted() {
         "type(disk.size) == uint && timestamp('2026-01-01T00:00:00Z').getFullYear() - 26 == 2000",
         "disk.size > 100u && !!!disk.cdrom && --disk.size != 1u",
         "disk == null || dyn(disk.size) > 5 || dyn(1)",
-        "disk.symlinks.exists(s, disk.size > 1) && disk.size > 1",
+        "disk.symlinks.exists(s, disk.size > 1u) && disk.size > 1u",
         "--1 == 1 && !!system_disk && .disk.size != 0u",
         "disk.symlinks.map(s, s != '', s + 'x') == ['x',]",
     ] {

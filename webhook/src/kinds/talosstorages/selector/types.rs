@@ -225,12 +225,6 @@ fn orders(sign: &str) -> bool {
     matches!(sign, "<" | "<=" | ">" | ">=")
 }
 
-/// Whether the operator compares numbers of two types.
-pub(super) fn orders_numbers(sign: &str, left: &Type, right: &Type) -> bool {
-    let number = |one: &Type| matches!(one, Int | UInt | Double);
-    orders(sign) && number(left) && number(right)
-}
-
 /// The type of an element of a list or map.
 pub(super) fn index(of: &Type, by: &Type) -> Option<Type> {
     match of {

@@ -3,14 +3,15 @@
 //! The result is a list of independent settings, so that the caller can distribute them over
 //! several patches.
 
-pub(crate) mod secret;
-
-pub use secret::Secrecy;
-
+use super::secret::{self, Secrecy};
+use crate::check::reject;
+use crate::compare::conceal::Concealed;
 use crate::config::{Config, Document, Id};
+use crate::merge::normalize;
 use crate::merge::values::merge;
-use crate::talos::schema::{self, Leaf, Type};
-use crate::{check::reject, merge::normalize, parse::yaml};
+use crate::parse::yaml;
+use crate::talos::redacted::secrets_in;
+use crate::talos::schema::{self, Leaf, Merging, Type};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeSet;
 use std::fmt;
@@ -30,7 +31,7 @@ pub struct Setting {
 
 /// Returns the settings that a patch needs to make `base` equivalent to `target`. Settings that
 /// Ichor does not know are left out, because machines keep them without a patch.
-pub fn derive(base: &Config, target: &Config) -> Vec<Setting> {
+pub fn derive(base: &Config, target: &Config, merging: Merging) -> Vec<Setting> {
     let known_settings = |config: &Config, id: &Id| {
         let document = config
             .documents
@@ -49,12 +50,13 @@ pub fn derive(base: &Config, target: &Config) -> Vec<Setting> {
         };
         let mut comparison = DocumentComparison {
             document: id,
+            merging,
             path: Vec::new(),
             found: &mut found,
         };
         let old = known_settings(base, id);
         let new = known_settings(target, id);
-        comparison.compare(&kind.ty, false, old.as_ref(), new.as_ref());
+        comparison.compare(kind.merged_as(merging), false, old.as_ref(), new.as_ref());
     }
     found
 }
@@ -62,18 +64,8 @@ pub fn derive(base: &Config, target: &Config) -> Vec<Setting> {
 /// Writes settings as a strategic merge patch. If a value must be deleted before it is set, the
 /// deletion goes into a separate document at the start of the patch.
 pub fn patch_text<'a>(settings: impl IntoIterator<Item = &'a Setting>) -> String {
-    let mut early_deletions = Vec::new();
-    let mut documents = Vec::new();
-    let deletion = || json!({"$patch": "delete"});
-    for setting in settings {
-        if setting.deletes && setting.value.is_some() {
-            setting.write_into(&mut early_deletions, deletion());
-        }
-        let value = setting.value.clone();
-        setting.write_into(&mut documents, value.unwrap_or_else(deletion));
-    }
     let mut text = String::new();
-    for (id, document) in early_deletions.iter().chain(&documents) {
+    for (id, document) in &patch_documents(settings) {
         if !text.is_empty() {
             text.push_str("---\n");
         }
@@ -87,10 +79,37 @@ pub fn patch_text<'a>(settings: impl IntoIterator<Item = &'a Setting>) -> String
             .into_iter()
             .partition(|(name, _)| Id::FIELDS.contains(&name.as_str()));
         for part in [header, rest].into_iter().filter(|part| !part.is_empty()) {
-            yaml::write(&mut text, &part.into());
+            id.write(&mut text, &part.into());
         }
     }
     text
+}
+
+/// Returns the documents of [`patch_text`], each as JSON in one line. Returns `None` if one of their
+/// values may be secret.
+pub fn public_patch(settings: &[Setting], concealed: &Concealed) -> Option<Vec<String>> {
+    let is_public = |setting: &Setting| {
+        let mut values = setting.value.iter();
+        values.all(|value| concealed.shows_setting(&setting.document, &setting.path, value))
+    };
+    let documents = patch_documents(settings).into_iter();
+    let lines = documents.map(|(_, document)| document.to_string());
+    settings.iter().all(is_public).then(|| lines.collect())
+}
+
+fn patch_documents<'a>(settings: impl IntoIterator<Item = &'a Setting>) -> Vec<(&'a Id, Value)> {
+    let mut early_deletions = Vec::new();
+    let mut documents = Vec::new();
+    let deletion = || json!({"$patch": "delete"});
+    for setting in settings {
+        if setting.deletes && setting.value.is_some() {
+            setting.write_into(&mut early_deletions, deletion());
+        }
+        let value = setting.value.clone();
+        setting.write_into(&mut documents, value.unwrap_or_else(deletion));
+    }
+    early_deletions.extend(documents);
+    early_deletions
 }
 
 impl Setting {
@@ -143,7 +162,11 @@ impl Setting {
         let nest = |value, name: &String| json!({name: value});
         let mut document = self.path.iter().rev().fold(self.value.clone()?, nest);
         secret::remove_plain_arguments(self.kind(), &mut document);
-        secret::find_secrecy(&document, None)
+        secret::find_secrecy(&document, None).or_else(|| {
+            document["kind"] = self.kind().into();
+            let redacted = secrets_in(&document, &[]).into_iter().next()?;
+            Some(Secrecy::Field(redacted.field.to_owned()))
+        })
     }
 
     /// A more lenient [`Self::secrecy`], for a setting that a user keeps in an unencrypted file.
@@ -205,6 +228,7 @@ impl fmt::Debug for Setting {
 /// Compares the old and the new version of one document, and collects the settings that differ.
 struct DocumentComparison<'a> {
     document: &'a Id,
+    merging: Merging,
     path: Vec<String>,
     found: &'a mut Vec<Setting>,
 }
@@ -217,7 +241,7 @@ impl DocumentComparison<'_> {
             return;
         }
         if replaces || !self.splits_into_fields(ty, old, new) {
-            let Change { deletes, value } = change_between(ty, replaces, old, new);
+            let Change { deletes, value } = change_between(self.merging, ty, replaces, old, new);
             self.found.push(Setting {
                 document: self.document.clone(),
                 path: self.path.clone(),
@@ -230,10 +254,11 @@ impl DocumentComparison<'_> {
             .into_iter()
             .filter_map(|value| value?.as_object());
         for name in fields.flat_map(Map::keys).collect::<BTreeSet<_>>() {
-            let (ty, replaces) = match without_pointer(ty) {
+            let (ty, replaces) = match ty.without_pointer() {
                 Type::Struct(of) => schema::fields(of)
                     .get(name)
-                    .map_or((&Type::Any, false), |field| (&field.ty, field.replace)),
+                    .and_then(|field| field.merged_as(self.merging))
+                    .unwrap_or((&Type::Any, false)),
                 Type::Map(of) => (&**of, false),
                 other => (&Type::Any, *other == Type::Args),
             };
@@ -252,12 +277,14 @@ impl DocumentComparison<'_> {
         let is_filled = new
             .and_then(Value::as_object)
             .is_some_and(|fields| !fields.is_empty());
-        match (ty, without_pointer(ty)) {
+        match (ty, ty.without_pointer()) {
             (Type::Map(_) | Type::Args | Type::Object, _) => true,
-            (_, inner @ Type::Struct(_)) if !must_be_repeated_in_patch(inner) => match old {
-                Some(old) => old.is_object() && new.is_some_and(Value::is_object),
-                None => is_section && is_filled,
-            },
+            (_, inner @ Type::Struct(_)) if !must_be_repeated_in_patch(inner, self.merging) => {
+                match old {
+                    Some(old) => old.is_object() && new.is_some_and(Value::is_object),
+                    None => is_section && is_filled,
+                }
+            }
             _ => false,
         }
     }
@@ -275,7 +302,13 @@ struct Change {
 ///
 /// The first choice is to append the new items to a list, and the second is to merge the whole new
 /// value. If neither merge results in `new`, the old value must be deleted first.
-fn change_between(ty: &Type, replaces: bool, old: Option<&Value>, new: Option<&Value>) -> Change {
+fn change_between(
+    merging: Merging,
+    ty: &Type,
+    replaces: bool,
+    old: Option<&Value>,
+    new: Option<&Value>,
+) -> Change {
     let (Some(old), Some(new)) = (old, new) else {
         return Change {
             deletes: new.is_none(),
@@ -288,7 +321,14 @@ fn change_between(ty: &Type, replaces: bool, old: Option<&Value>, new: Option<&V
     };
     let mut candidates = appended.map(Value::from).into_iter().chain([new.clone()]);
     let mergeable = candidates.find(|value| {
-        let merged = merge(ty, Some(old.clone()), Some(value.clone()), replaces, "");
+        let merged = merge(
+            merging,
+            ty,
+            Some(old.clone()),
+            Some(value.clone()),
+            replaces,
+            "",
+        );
         merged.is_ok_and(|merged| merged.as_ref() == Some(new))
     });
     Change {
@@ -297,24 +337,18 @@ fn change_between(ty: &Type, replaces: bool, old: Option<&Value>, new: Option<&V
     }
 }
 
-fn without_pointer(ty: &Type) -> &Type {
-    match ty {
-        Type::Pointer(inner) => inner,
-        other => other,
-    }
-}
-
 /// Whether a value of this type, or one of its fields, cannot be omitted from a patch of its
 /// parent. Talos would reset the value, or reject the patch.
-fn must_be_repeated_in_patch(ty: &Type) -> bool {
+fn must_be_repeated_in_patch(ty: &Type, merging: Merging) -> bool {
     match ty {
-        Type::Bool
-        | Type::Leaf(
+        Type::Bool => true,
+        Type::Leaf(
             Leaf::Cel | Leaf::ByteSize | Leaf::Address | Leaf::AddressPort | Leaf::Prefix,
-        ) => true,
+        ) => !merging.is_exact(),
         Type::Struct(name) => schema::fields(name)
             .values()
-            .any(|field| must_be_repeated_in_patch(&field.ty)),
+            .filter_map(|field| field.merged_as(merging))
+            .any(|(ty, _)| must_be_repeated_in_patch(ty, merging)),
         _ => false,
     }
 }
