@@ -1,12 +1,13 @@
 //! Certificate authorities with their private keys.
 
-use crate::KeyKind;
 use crate::keys::{self, KeyError};
+use crate::kind::{KeyKind, RSA_BITS};
 use crate::x509::{self, Validity};
 use jiff::Timestamp;
 use rcgen::{CertificateParams, Issuer, KeyPair, PublicKeyData};
 use rustls_pki_types::{CertificateDer, PrivatePkcs8KeyDer};
 use std::fmt;
+use x509_parser::public_key::PublicKey;
 use zeroize::{Zeroize, Zeroizing};
 
 /// Why a certificate and a key cannot be used as a certificate authority. The texts follow the name of the affected
@@ -35,9 +36,12 @@ pub enum AuthorityError {
     Key(#[from] KeyError),
     /// The algorithm or the size of the key is not supported.
     #[error(
-        "key has an unsupported algorithm or size: use Ed25519, ECDSA P-256 or P-384, or RSA of 2048 to 4096 bits"
+        "key has an unsupported algorithm or size: use Ed25519, ECDSA P-256 or P-384, ML-DSA, or RSA of 2048 to 4096 bits"
     )]
     KeyUnusable,
+    /// The key of another CA than that of the Talos API is post-quantum.
+    #[error("key is ML-DSA, which Kubernetes and etcd do not support: use ECDSA P-384")]
+    PostQuantum,
     /// The key does not belong to the certificate.
     #[error("key does not match the certificate")]
     KeyMismatch,
@@ -137,6 +141,12 @@ impl CertificateAuthority {
         self.kind
     }
 
+    /// Whether this CA, or during a rotation the other one, has an ML-DSA key.
+    pub(crate) fn trusts_post_quantum(&self) -> bool {
+        let mut certificates = self.trusted_der().filter_map(|der| x509::parse(der));
+        certificates.any(|certificate| x509::has_ml_dsa_key(&certificate))
+    }
+
     /// Start of the validity.
     pub fn not_before(&self) -> Timestamp {
         self.validity.not_before
@@ -174,7 +184,23 @@ fn signing_key(
     certificate: &x509_parser::certificate::X509Certificate<'_>,
 ) -> Result<(SigningKey, KeyKind), AuthorityError> {
     let der = PrivatePkcs8KeyDer::from(pkcs8);
-    let (key, kind) = KeyKind::ALL
+    let rsa_bits = match certificate.public_key().parsed() {
+        Ok(PublicKey::RSA(key)) => key.key_size(),
+        _ => 0,
+    };
+    if rsa_bits > RSA_BITS {
+        return Err(AuthorityError::KeyUnusable);
+    }
+    let kinds = [
+        KeyKind::Ed25519,
+        KeyKind::P256,
+        KeyKind::P384,
+        KeyKind::Rsa(rsa_bits),
+        KeyKind::MlDsa44,
+        KeyKind::MlDsa65,
+        KeyKind::MlDsa87,
+    ];
+    let (key, kind) = kinds
         .into_iter()
         .find_map(|kind| {
             let pair = KeyPair::from_pkcs8_der_and_sign_algo(&der, kind.algorithm()).ok()?;

@@ -27,6 +27,8 @@ pub enum Part {
     TalosApi,
     /// The Kubernetes CA, `certs.k8s`.
     Kubernetes,
+    /// The CA of etcd, `certs.etcd`.
+    Etcd,
 }
 
 impl Part {
@@ -35,6 +37,7 @@ impl Part {
         match self {
             Self::TalosApi => format!("certs.os.{name}"),
             Self::Kubernetes => format!("certs.k8s.{name}"),
+            Self::Etcd => format!("certs.etcd.{name}"),
         }
     }
 }
@@ -44,6 +47,7 @@ impl fmt::Display for Part {
         f.write_str(match self {
             Self::TalosApi => "Talos API CA (certs.os)",
             Self::Kubernetes => "Kubernetes CA (certs.k8s)",
+            Self::Etcd => "etcd CA (certs.etcd)",
         })
     }
 }
@@ -186,6 +190,11 @@ impl SecretsBundle {
         &self.ca_expiry
     }
 
+    /// Whether machines need ML-DSA, for the Talos API CA or during a rotation for the other one.
+    pub fn is_post_quantum(&self) -> bool {
+        self.os.trusts_post_quantum()
+    }
+
     /// The Talos API CA, if it is valid at `now`.
     pub fn os_ca(&self, now: Timestamp) -> Result<&CertificateAuthority, BundleError> {
         valid_at(Part::TalosApi, &self.os, now)
@@ -242,6 +251,10 @@ fn authority(part: Part, layout: &Layout) -> Result<CertificateAuthority, Bundle
     let [crt, key] = pem_pair(part, layout)?;
     let ca = CertificateAuthority::from_pem(&crt, &key);
     let ca = ca.map_err(|defect| BundleError::Authority { part, defect })?;
+    if part != Part::TalosApi && ca.kind().is_post_quantum() {
+        let defect = AuthorityError::PostQuantum;
+        return Err(BundleError::Authority { part, defect });
+    }
     match layout.value(&part.field("accepted")) {
         Some(value) => Ok(ca.accepting(&decode(part, "accepted", value)?)),
         None => Ok(ca),

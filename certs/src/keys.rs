@@ -5,6 +5,8 @@ use pkcs8::der::{self, Decode as _, Encode as _, ErrorKind};
 use pkcs8::spki::AlgorithmIdentifierRef;
 use pkcs8::{ObjectIdentifier, PrivateKeyInfoRef};
 use sec1::EcPrivateKey;
+use sha2::{Digest as _, Sha256};
+use std::collections::BTreeSet;
 use zeroize::Zeroizing;
 
 /// `rsaEncryption` (RFC 8017).
@@ -31,7 +33,8 @@ pub enum KeyError {
 
 /// Reads the first block of a PEM text as a private key and returns it as PKCS#8.
 ///
-/// Talos writes Ed25519 keys as PKCS#8 with the label `ED25519 PRIVATE KEY`, ECDSA keys as SEC1 and RSA keys as PKCS#1.
+/// Talos writes Ed25519 keys as PKCS#8 with the label `ED25519 PRIVATE KEY`, ML-DSA keys as PKCS#8, ECDSA keys as SEC1,
+/// and RSA keys as PKCS#1.
 /// `public_key` is the raw public key of the matching certificate.
 pub fn private_key(text: &[u8], public_key: &[u8]) -> Result<Zeroizing<Vec<u8>>, KeyError> {
     let block = pem::parse(text).map_err(|_| KeyError::NotPem)?;
@@ -51,7 +54,7 @@ pub fn private_key(text: &[u8], public_key: &[u8]) -> Result<Zeroizing<Vec<u8>>,
 }
 
 /// The public key is optional in SEC1 but required by ring. If it is missing, the one of the certificate is used, and
-/// ring checks that it belongs to the private key.
+/// the library checks that it belongs to the private key.
 fn sec1_to_pkcs8(sec1: &[u8], public_key: &[u8]) -> der::Result<Zeroizing<Vec<u8>>> {
     let mut key = EcPrivateKey::from_der(sec1)?;
     let curve = key.parameters.take().ok_or(ErrorKind::Failed)?;
@@ -79,6 +82,17 @@ pub fn certificates(text: &[u8]) -> Vec<Vec<u8>> {
         .filter(|block| block.tag() == "CERTIFICATE")
         .map(pem::Pem::into_contents)
         .collect()
+}
+
+/// Returns the fingerprint by which Talos names the set of the certificates in these PEM texts
+/// (`pemutils.Fingerprint`).
+pub fn set_fingerprint<'a>(texts: impl IntoIterator<Item = &'a String>) -> String {
+    let digests: BTreeSet<[u8; 32]> = texts
+        .into_iter()
+        .flat_map(|text| certificates(text.as_bytes()))
+        .map(|der| Sha256::digest(der).into())
+        .collect();
+    hex::encode(Sha256::digest(Vec::from_iter(digests).concat()))
 }
 
 /// Encodes a certificate as PEM.

@@ -18,6 +18,6 @@ mod x509;
 
 pub use authority::{AuthorityError, CertificateAuthority};
 pub use bundle::{BundleError, SecretsBundle};
-pub use crypto::crypto_provider;
+pub use crypto::{crypto_provider, webhook_provider};
 pub use kind::KeyKind;
 pub use mint::{CertificateCache, ClientCertificate, MintError, Role};

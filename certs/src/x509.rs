@@ -44,6 +44,15 @@ pub(crate) fn subject_key_identifier<'a>(certificate: &X509Certificate<'a>) -> O
         })
 }
 
+/// Whether the certificate is for a key of any size of ML-DSA (RFC 9881).
+pub(crate) fn has_ml_dsa_key(certificate: &X509Certificate<'_>) -> bool {
+    let algorithm = certificate.public_key().algorithm.algorithm.to_id_string();
+    matches!(
+        algorithm.strip_prefix("2.16.840.1.101.3.4.3."),
+        Some("17" | "18" | "19")
+    )
+}
+
 /// The time for a new certificate, in whole seconds.
 pub(crate) fn datetime(time: Timestamp) -> OffsetDateTime {
     OffsetDateTime::from_unix_timestamp(time.as_second()).unwrap_or(OffsetDateTime::UNIX_EPOCH)
@@ -51,12 +60,7 @@ pub(crate) fn datetime(time: Timestamp) -> OffsetDateTime {
 
 /// A random positive serial number of 128 bits.
 pub(crate) fn serial() -> SerialNumber {
-    let mut bytes = [0_u8; 16];
-    // Without random numbers, creating a key would fail as well, so a fixed serial number does not matter.
-    let filled = ring::rand::SecureRandom::fill(&ring::rand::SystemRandom::new(), &mut bytes);
-    if filled.is_err() {
-        bytes = [1; 16];
-    }
+    let mut bytes: [u8; 16] = rand::random();
     bytes[0] &= 0x7f;
     SerialNumber::from_slice(&bytes)
 }

@@ -46,6 +46,7 @@ fn properties(pem: &str) -> String {
 fn a_new_bundle_differs_from_one_of_talos_only_in_its_random_values() {
     compare(bundle::CaKeys::Ed25519AndP256, "v1.14.yaml");
     compare(bundle::CaKeys::P384, "v1.15.yaml");
+    compare(bundle::CaKeys::MlDsaAndP384, "v1.15-ml-dsa-65.yaml");
 }
 
 fn compare(keys: bundle::CaKeys, reference: &str) {
@@ -80,19 +81,56 @@ fn compare(keys: bundle::CaKeys, reference: &str) {
 
 #[test]
 fn a_rotation_never_weakens_a_ca() {
-    use KeyKind::{Ed25519, P256, P384, Rsa};
-    for (old, prefers_p384, want) in [
-        (Ed25519, false, Ed25519),
-        (Ed25519, true, P384),
-        (P256, false, P256),
-        (P256, true, P384),
-        (P384, false, P384),
-        (Rsa, true, Rsa),
+    use KeyKind::{Ed25519, MlDsa44, MlDsa65, MlDsa87, P256, P384, Rsa};
+    for (old, prefers_p384, with_pqc, want) in [
+        (Ed25519, false, None, Ed25519),
+        (Ed25519, true, None, P384),
+        (Ed25519, true, Some(false), P384),
+        (P256, false, None, P256),
+        (P256, true, None, P384),
+        (P384, false, None, P384),
+        (P384, true, Some(true), MlDsa65),
+        (Rsa(2048), true, None, Rsa(4096)),
+        (MlDsa44, true, None, MlDsa44),
+        (MlDsa87, true, None, MlDsa87),
+        (MlDsa87, true, Some(true), MlDsa87),
+        (MlDsa65, true, Some(false), P384),
     ] {
-        let kind = old.successor(prefers_p384);
+        let kind = old.successor(prefers_p384, with_pqc);
         let new = bundle::CaPair::create(bundle::Part::TalosApi, kind, now()).expect("a CA");
         assert_eq!(new.kind(), want, "{old}");
-        assert!(!want.is_weaker_than(old), "{old}");
+        let is_lowered = with_pqc == Some(false) && old.is_post_quantum();
+        assert_eq!(want.is_weaker_than(old), is_lowered, "{old}");
     }
-    assert!(Ed25519.is_weaker_than(P384));
+    for (weaker, old) in [(Ed25519, P384), (MlDsa65, MlDsa87), (Rsa(2048), P256)] {
+        assert!(weaker.is_weaker_than(old), "{weaker}");
+    }
+}
+
+#[test]
+fn only_the_talos_ca_may_be_post_quantum_and_both_cas_of_a_rotation_count() {
+    let at = "2027-06-01T00:00:00Z".parse().expect("a time");
+    let classical = golden("v1.15.yaml");
+    let old = bundle::CaPair::read(classical.as_bytes(), bundle::Part::TalosApi).expect("a CA");
+    let is_post_quantum = |text: &str| {
+        let bundle = SecretsBundle::parse(text.as_bytes()).expect("a bundle");
+        bundle.is_post_quantum()
+    };
+    assert!(!is_post_quantum(&classical));
+    for (file, kind) in [
+        ("v1.15-ml-dsa-65.yaml", KeyKind::MlDsa65),
+        ("v1.15-ml-dsa-87.yaml", KeyKind::MlDsa87),
+    ] {
+        let text = golden(file);
+        let new = bundle::CaPair::read(text.as_bytes(), bundle::Part::TalosApi).expect(file);
+        assert_eq!(new.kind(), kind);
+        assert_eq!(bundle::check_values(text.as_bytes()), Ok(()));
+        mint_client(new.authority(at).expect(file), Role::Admin, at).expect(file);
+        let accepting = old.put_into(classical.as_bytes(), Some(new.certificate()));
+        assert!(is_post_quantum(&text) && is_post_quantum(&accepting.expect(file)));
+    }
+    for part in [bundle::Part::Kubernetes, bundle::Part::Etcd] {
+        let refused = bundle::CaPair::create(part, KeyKind::MlDsa65, now());
+        assert!(refused.is_err_and(|error| error.to_string().contains("do not support")));
+    }
 }

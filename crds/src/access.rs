@@ -149,7 +149,7 @@ pub struct TalosAccessRequestStatus {
     pub certificate: Option<String>,
     /// CA certificate of the cluster's Talos API in PEM.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = 16_384))]
+    #[schemars(length(max = 32_768))]
     pub ca: Option<String>,
     /// Addresses of the cluster's control planes, for the talosconfig.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -201,6 +201,7 @@ impl TalosCluster {
         static NONE: crate::RotatedCas = crate::RotatedCas {
             talos: None,
             kubernetes: None,
+            etcd: None,
         };
         let status = self.status.as_ref();
         status
@@ -354,6 +355,13 @@ pub struct TalosClusterStatus {
     #[serde(default, skip_serializing_if = "std::collections::BTreeMap::is_empty")]
     #[schemars(extend("maxProperties" = 8))]
     pub ca_expiry: std::collections::BTreeMap<String, Time>,
+    /// Whether the Talos CA has an ML-DSA key, so that each machine needs Talos 1.15. During a rotation, both CAs count.
+    #[serde(
+        default,
+        rename = "postQuantumCA",
+        skip_serializing_if = "std::ops::Not::not"
+    )]
+    pub post_quantum_ca: bool,
     /// CAs that Ichor has rotated. Ichor uses these CAs instead of the CAs in the secrets bundle.
     #[serde(
         default,

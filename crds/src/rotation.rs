@@ -12,18 +12,21 @@ pub enum ClusterCa {
     Talos,
     /// The CA of the Kubernetes API.
     Kubernetes,
+    /// The CA of etcd, which only control planes have.
+    Etcd,
 }
 
 impl ClusterCa {
-    /// Both CAs, in the order in which they are rotated.
-    pub const ALL: [Self; 2] = [Self::Talos, Self::Kubernetes];
+    /// All CAs, in the order in which they are rotated.
+    pub const ALL: [Self; 3] = [Self::Talos, Self::Kubernetes, Self::Etcd];
 
-    /// Returns `talos` or `kubernetes`. The custom resources use this word as the name of a field,
+    /// Returns a word such as `talos`. The custom resources use this word as the name of a field,
     /// and the command line as the name of a flag.
     pub fn field(self) -> &'static str {
         match self {
             Self::Talos => "talos",
             Self::Kubernetes => "kubernetes",
+            Self::Etcd => "etcd",
         }
     }
 }
@@ -33,6 +36,7 @@ impl fmt::Display for ClusterCa {
         f.write_str(match self {
             Self::Talos => "Talos CA",
             Self::Kubernetes => "Kubernetes CA",
+            Self::Etcd => "etcd CA",
         })
     }
 }
@@ -47,6 +51,9 @@ pub struct RotatedCas {
     /// CA of the Kubernetes API.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kubernetes: Option<RotatedCa>,
+    /// CA of etcd.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub etcd: Option<RotatedCa>,
 }
 
 impl RotatedCas {
@@ -55,6 +62,7 @@ impl RotatedCas {
         match ca {
             ClusterCa::Talos => self.talos.as_ref(),
             ClusterCa::Kubernetes => self.kubernetes.as_ref(),
+            ClusterCa::Etcd => self.etcd.as_ref(),
         }
     }
 
@@ -63,6 +71,7 @@ impl RotatedCas {
         match ca {
             ClusterCa::Talos => self.talos = Some(rotation),
             ClusterCa::Kubernetes => self.kubernetes = Some(rotation),
+            ClusterCa::Etcd => self.etcd = Some(rotation),
         }
     }
 
@@ -83,13 +92,13 @@ pub struct RotatedCa {
     #[schemars(with = "RotationPass")]
     pub pass: Option<RotationPass>,
     /// Certificate of the new CA, as PEM.
-    #[schemars(length(max = 8192))]
+    #[schemars(length(max = 16_384))]
     pub certificate: String,
     /// Secret with the key of the new CA.
     #[schemars(length(max = 253))]
     pub secret: String,
     /// Certificate of the old CA, as PEM.
-    #[schemars(length(max = 8192))]
+    #[schemars(length(max = 16_384))]
     pub previous: String,
     /// Secret with the key of the old CA, which is needed only while the field "pass" is Accept. Absent if that key is in the secrets bundle.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -1262,6 +1262,11 @@ spec:
                 description: Number of machines that wait for approval.
                 format: int32
                 type: integer
+              postQuantumCA:
+                description: >-
+                  Whether the Talos CA has an ML-DSA key, so that each machine needs Talos 1.15.
+                  During a rotation, both CAs count.
+                type: boolean
               pruneGuard:
                 description: >-
                   Keeps the settings of machines if all patches and TalosStorages are deleted at
@@ -1290,12 +1295,12 @@ spec:
                   CAs that Ichor has rotated. Ichor uses these CAs instead of the CAs in the
                   secrets bundle.
                 properties:
-                  kubernetes:
-                    description: CA of the Kubernetes API.
+                  etcd:
+                    description: CA of etcd.
                     properties:
                       certificate:
                         description: Certificate of the new CA, as PEM.
-                        maxLength: 8192
+                        maxLength: 16384
                         type: string
                       pass:
                         description: "Current pass of the CA rotation: Accept (machines also trust the new CA), Issue (they issue certificates from the new CA) or Drop (they stop trusting the old CA). Absent when the rotation is finished."
@@ -1306,7 +1311,40 @@ spec:
                         type: string
                       previous:
                         description: Certificate of the old CA, as PEM.
-                        maxLength: 8192
+                        maxLength: 16384
+                        type: string
+                      previousSecret:
+                        description: >-
+                          Secret with the key of the old CA, which is needed only while the field "pass"
+                          is Accept. Absent if that key is in the secrets bundle.
+                        maxLength: 253
+                        type: string
+                      secret:
+                        description: Secret with the key of the new CA.
+                        maxLength: 253
+                        type: string
+                    required:
+                    - certificate
+                    - previous
+                    - secret
+                    type: object
+                  kubernetes:
+                    description: CA of the Kubernetes API.
+                    properties:
+                      certificate:
+                        description: Certificate of the new CA, as PEM.
+                        maxLength: 16384
+                        type: string
+                      pass:
+                        description: "Current pass of the CA rotation: Accept (machines also trust the new CA), Issue (they issue certificates from the new CA) or Drop (they stop trusting the old CA). Absent when the rotation is finished."
+                        enum:
+                        - Accept
+                        - Issue
+                        - Drop
+                        type: string
+                      previous:
+                        description: Certificate of the old CA, as PEM.
+                        maxLength: 16384
                         type: string
                       previousSecret:
                         description: >-
@@ -1328,7 +1366,7 @@ spec:
                     properties:
                       certificate:
                         description: Certificate of the new CA, as PEM.
-                        maxLength: 8192
+                        maxLength: 16384
                         type: string
                       pass:
                         description: "Current pass of the CA rotation: Accept (machines also trust the new CA), Issue (they issue certificates from the new CA) or Drop (they stop trusting the old CA). Absent when the rotation is finished."
@@ -1339,7 +1377,7 @@ spec:
                         type: string
                       previous:
                         description: Certificate of the old CA, as PEM.
-                        maxLength: 8192
+                        maxLength: 16384
                         type: string
                       previousSecret:
                         description: >-

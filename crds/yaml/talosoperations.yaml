@@ -93,6 +93,16 @@ spec:
               caRotation:
                 description: Required for kind caRotation. Immutable.
                 properties:
+                  allowWeaker:
+                    description: >-
+                      Allows a new CA whose key is weaker than that of the old one, such as P-384
+                      after ML-DSA (default false).
+                    type: boolean
+                  etcd:
+                    description: >-
+                      Rotates the CA of etcd (default false). Each control plane needs the document
+                      EtcdCAConfig, which contract v1.15 has.
+                    type: boolean
                   kubernetes:
                     description: Rotates the CA of the Kubernetes API (default false).
                     type: boolean
@@ -127,8 +137,10 @@ spec:
                 - secretRef
                 type: object
                 x-kubernetes-validations:
-                - message: set talos, kubernetes or both to true
-                  rule: self.?talos.orValue(false) || self.?kubernetes.orValue(false)
+                - message: set talos, kubernetes or etcd to true
+                  rule: >-
+                    self.?talos.orValue(false) || self.?kubernetes.orValue(false) ||
+                    self.?etcd.orValue(false)
               ciliumUpgrade:
                 description: Required for kind ciliumUpgrade. Immutable.
                 properties:

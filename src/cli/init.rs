@@ -282,6 +282,7 @@ impl InitArgs {
         Ok(Request {
             cluster,
             has_talos_version: self.settings.has_talos_version(),
+            with_pqc: self.settings.with_pqc,
             machines: self.machine_requests()?,
             patches: self.read_patches()?,
             image: self.image.clone(),

@@ -204,6 +204,8 @@ pub enum OperationCommand {
 
 /// Parses the command line and runs the command. Returns the exit code of the process.
 pub fn main() -> ExitCode {
+    // kube and tonic take the provider of the process. This fails only if there is one already.
+    ichor_certs::crypto_provider().install_default().ok();
     run(std::env::args_os().collect())
 }
 

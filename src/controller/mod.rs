@@ -46,8 +46,6 @@ pub(crate) fn webhook(args: &WebhookArgs) -> ExitCode {
 }
 
 fn start(role: &str, args: &WebhookArgs, controller: Option<&ControllerArgs>) -> ExitCode {
-    // This fails only if a provider is already installed, for example by a test in the same process.
-    ichor_certs::crypto_provider().install_default().ok();
     let runtime = match tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()

@@ -4,9 +4,11 @@ use anyhow::{Context, Result, ensure};
 use ichor_certs::{ClientCertificate, Role, SecretsBundle, mint::mint_client};
 use ichor_ground::{eventually, oracle};
 use ichor_simulator::{ClusterSpec, Fleet, FleetSpec, NodeHandle, NodeSpec, Stage, Subnet};
+use ichor_talos::{Credential, Dialer, DialerOptions, Kind};
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use tempfile::TempDir;
 
 /// Returns the current time of the system clock, which the oracle uses as well.
@@ -103,6 +105,73 @@ async fn talos_accepts_client_certificates_of_every_ca_algorithm() -> Result<()>
             ensure!(report["key"] == "Ed25519", "{report}");
         }
     }
+    Ok(())
+}
+
+/// [post-quantum-tls]: the server is Go's, with the settings of apid.
+#[tokio::test]
+async fn talos_and_ichor_agree_on_a_post_quantum_key_exchange_with_each_kind_of_ca() -> Result<()> {
+    let (folder, subnet) = (TempDir::new()?, Subnet::claim()?);
+    let dialer = Dialer::new(DialerOptions {
+        allow_local_addresses: true,
+        ..DialerOptions::new(Arc::new(now))
+    });
+    let newer = oracle::CA_KINDS.map(|kind| (kind, &[][..], "X25519MLKEM768"));
+    let older = ("ed25519", &["--classical"][..], "X25519");
+    for (host, (kind, flags, exchange)) in (1..).zip(newer.into_iter().chain([older])) {
+        let (file, address) = (generated(&folder, kind).await?, subnet.address(host));
+        let _server = oracle::serve(&file, address, flags).await?;
+        let bundle = SecretsBundle::parse(&std::fs::read(&file)?)?;
+        let own = bundle.os_ca(now())?;
+        let foreign = ichor_certs::bundle::CaPair::create(
+            ichor_certs::bundle::Part::TalosApi,
+            own.kind(),
+            now(),
+        )?;
+        let foreign = foreign.authority(now())?;
+        let call = async |trusted, issuer| {
+            let credential =
+                Credential::minted(trusted, &mint_client(issuer, Role::Admin, now())?)?;
+            let version = async { dialer.connect(address, &credential).await?.version().await };
+            anyhow::Ok(version.await.map_err(|error| error.kind()))
+        };
+        let seen = call(own, own).await?.map(|it| (it.tag, it.platform));
+        ensure!(
+            seen == Ok(("os:admin".to_owned(), exchange.to_owned())),
+            "{kind}: {seen:?}"
+        );
+        let refusals = [
+            call(foreign, own).await?.err(),
+            call(own, foreign).await?.err(),
+        ];
+        ensure!(
+            refusals == [Some(Kind::WrongCa), Some(Kind::ClientCa)],
+            "{kind}: {refusals:?}"
+        );
+    }
+    Ok(())
+}
+
+/// [post-quantum-tls]: Ichor's clients of API servers have the provider of their process.
+#[tokio::test]
+async fn an_api_server_agrees_on_a_post_quantum_key_exchange() -> Result<()> {
+    let plane = &crate::common::world().await?.plane;
+    let mut roots = rustls::RootCertStore::empty();
+    let certificates = ichor_certs::keys::certificates(plane.ca.certificate.as_bytes());
+    roots.add_parsable_certificates(certificates.into_iter().map(Into::into));
+    let config = rustls::ClientConfig::builder_with_provider(ichor_certs::crypto_provider().into())
+        .with_safe_default_protocol_versions()?
+        .with_root_certificates(roots)
+        .with_no_client_auth();
+    let server: std::net::SocketAddr = plane.url().trim_start_matches("https://").parse()?;
+    let stream = tokio_rustls::TlsConnector::from(Arc::new(config))
+        .connect(
+            server.ip().into(),
+            tokio::net::TcpStream::connect(server).await?,
+        )
+        .await?;
+    let group = stream.get_ref().1.negotiated_key_exchange_group();
+    ensure!(group.is_some_and(|group| group.name() == rustls::NamedGroup::X25519MLKEM768));
     Ok(())
 }
 

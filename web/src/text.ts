@@ -51,7 +51,7 @@ const KIND_TITLES: Record<string, string> = { etcdDefragment: "etcd defragmentat
 export function titleOf(operation: Operation, machines: Machine[]): string {
   const { kind, subject, authorities, downgrade } = operation;
   if (authorities.length > 0) {
-    const names = authorities.map(humanize).join(" and ");
+    const names = authorities.map((name) => (name === "etcd" ? name : humanize(name))).join(" and ");
     return `Rotation of the ${names} CA${authorities.length > 1 ? "s" : ""}`;
   }
   const kindTitle = downgrade ? "Talos downgrade" : (KIND_TITLES[kind] ?? humanize(kind));

@@ -12,9 +12,8 @@ use pkcs8::{ObjectIdentifier, PrivateKeyInfoRef};
 use rand::RngExt as _;
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
-    KeyPair, KeyUsagePurpose, SignatureAlgorithm,
+    KeyPair, KeyUsagePurpose, RsaKeySize, SignatureAlgorithm,
 };
-use rsa::pkcs1::EncodeRsaPrivateKey as _;
 use rustls_pki_types::PrivatePkcs8KeyDer;
 use sec1::{EcParameters, EcPrivateKey};
 use std::error::Error;
@@ -25,8 +24,6 @@ const BACKDATE: jiff::SignedDuration = jiff::SignedDuration::from_mins(10);
 
 /// Validity of the CAs.
 const LIFE: SignedDuration = SignedDuration::from_hours(87_600);
-/// Size of an RSA key, such as the one that signs the tokens of ServiceAccounts.
-const RSA_BITS: usize = 4096;
 
 const ED25519: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.101.112");
 const P256: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.10045.3.1.7");
@@ -39,6 +36,8 @@ pub enum CaKeys {
     Ed25519AndP256,
     /// P-384 for all.
     P384,
+    /// ML-DSA-65 for the Talos API and P-384 for the others, as with `--with-pqc`.
+    MlDsaAndP384,
 }
 
 /// A key or a certificate could not be created.
@@ -48,7 +47,7 @@ pub struct CreateError(pub(super) String);
 
 type Created<T> = Result<T, Box<dyn Error + Send + Sync>>;
 
-/// Creates a bundle, as YAML. This takes several seconds, because of the RSA key.
+/// Creates a bundle, as YAML. This can take a second, because of the RSA key.
 pub fn create(keys: CaKeys, now: Timestamp) -> Result<Zeroizing<String>, CreateError> {
     bundle(keys, now).map_err(|cause| CreateError(cause.to_string()))
 }
@@ -63,6 +62,7 @@ pub(super) fn ca_file(
         let (field, organization) = match part {
             Part::TalosApi => ("os", "talos"),
             Part::Kubernetes => ("k8s", "kubernetes"),
+            Part::Etcd => ("etcd", "etcd"),
         };
         let lines = authority(Some(organization), kind, now.checked_sub(BACKDATE)?)?;
         Ok(Zeroizing::new(format!(
@@ -77,6 +77,7 @@ fn bundle(keys: CaKeys, now: Timestamp) -> Created<Zeroizing<String>> {
     let (talos_kind, kind) = match keys {
         CaKeys::Ed25519AndP256 => (KeyKind::Ed25519, KeyKind::P256),
         CaKeys::P384 => (KeyKind::P384, KeyKind::P384),
+        CaKeys::MlDsaAndP384 => (KeyKind::MlDsa65, KeyKind::P384),
     };
     let etcd = authority(Some("etcd"), kind, now)?;
     let kubernetes = authority(Some("kubernetes"), kind, now)?;
@@ -113,7 +114,8 @@ fn authority(
         KeyKind::Ed25519 => ed25519_key(),
         KeyKind::P256 => p256_key(),
         KeyKind::P384 => ecdsa_key(kind.algorithm(), P384),
-        KeyKind::Rsa => rsa_key(),
+        KeyKind::Rsa(_) => rsa_key(),
+        KeyKind::MlDsa44 | KeyKind::MlDsa65 | KeyKind::MlDsa87 => ml_dsa_key(kind.algorithm()),
     }?;
     let pkcs8 = keys::private_key(key.as_bytes(), &[])?;
     let mut pair = KeyPair::try_from(&PrivatePkcs8KeyDer::from(pkcs8.as_slice()))?;
@@ -162,9 +164,7 @@ fn ecdsa_key(
     algorithm: &'static SignatureAlgorithm,
     curve: ObjectIdentifier,
 ) -> Created<Zeroizing<String>> {
-    let mut pair = KeyPair::generate_for(algorithm)?;
-    let pkcs8 = Zeroizing::new(pair.serialize_der());
-    pair.zeroize();
+    let pkcs8 = into_pkcs8(KeyPair::generate_for(algorithm)?);
     let info = PrivateKeyInfoRef::from_der(&pkcs8)?;
     let mut key = EcPrivateKey::from_der(info.private_key.as_bytes())?;
     key.parameters = Some(EcParameters::NamedCurve(curve));
@@ -172,11 +172,25 @@ fn ecdsa_key(
     Ok(keys::labelled_key_pem("EC PRIVATE KEY", &sec1))
 }
 
-/// An RSA key as PKCS#1.
+/// An RSA key of 4096 bits as PKCS#1.
 fn rsa_key() -> Created<Zeroizing<String>> {
-    let key = rsa::PrivateKey::new(&mut rand::rng(), RSA_BITS)?;
-    let pkcs1 = key.to_pkcs1_der()?;
+    let pair = KeyPair::generate_rsa_for(&rcgen::PKCS_RSA_SHA256, RsaKeySize::_4096)?;
+    let pkcs8 = into_pkcs8(pair);
+    let pkcs1 = PrivateKeyInfoRef::from_der(&pkcs8)?.private_key;
     Ok(keys::labelled_key_pem("RSA PRIVATE KEY", pkcs1.as_bytes()))
+}
+
+/// An ML-DSA key as PKCS#8, with only its seed, which is the one form that Go reads.
+fn ml_dsa_key(algorithm: &'static SignatureAlgorithm) -> Created<Zeroizing<String>> {
+    Ok(keys::key_pem(&into_pkcs8(KeyPair::generate_for(
+        algorithm,
+    )?)))
+}
+
+fn into_pkcs8(mut pair: KeyPair) -> Zeroizing<Vec<u8>> {
+    let pkcs8 = Zeroizing::new(pair.serialize_der());
+    pair.zeroize();
+    pkcs8
 }
 
 /// 32 random bytes in base64.

@@ -107,7 +107,9 @@ pub(super) fn verify(
         let seconds = u64::try_from(now.as_second()).unwrap_or_default();
         parsed
             .verify_for_usage(
-                webpki::ALL_VERIFICATION_ALGS,
+                crate::webhook_provider()
+                    .signature_verification_algorithms
+                    .all,
                 &anchors,
                 intermediates,
                 UnixTime::since_unix_epoch(Duration::from_secs(seconds)),

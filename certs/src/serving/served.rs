@@ -3,8 +3,8 @@
 use super::plan::verify;
 use super::rejection::Rejection;
 use super::{Injected, Wanted};
-use crate::crypto_provider;
 use crate::keys;
+use crate::webhook_provider;
 use crate::x509::{self, Validity};
 use arc_swap::ArcSwapOption;
 use jiff::Timestamp;
@@ -80,7 +80,7 @@ impl ServedCertificate {
             .ok_or(OfferError::NoCertificate)?;
         let pkcs8 = keys::private_key(key, &point)?;
         let key = PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(pkcs8.to_vec()));
-        let key = crypto_provider()
+        let key = webhook_provider()
             .key_provider
             .load_private_key(key)
             .map_err(|_| OfferError::KeyKind)?;

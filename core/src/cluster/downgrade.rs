@@ -1,12 +1,13 @@
 //! Decides whether machines can be downgraded by one minor release of Talos [go-back-one-minor].
 //! Admission and the preflight checks share these rules.
 
+use super::authorities;
 use super::skew::{Product, Running};
 use crate::MachineExt as _;
 use crate::common::version::{Minor, is_older};
 use crate::config::patch_text::contract_of;
 use crate::last_change::{has_deliverable_change, staged_hash};
-use ichor_crds::{MachineRole, SettingsRecord, TalosClusterSpec, TalosMachine, UpgradePolicy};
+use ichor_crds::{MachineRole, SettingsRecord, TalosCluster, TalosMachine, UpgradePolicy};
 use ichor_machineconfig::talos::releases;
 
 /// A request to downgrade Talos.
@@ -15,7 +16,7 @@ pub struct Downgrade<'a> {
     /// The version of Talos to go back to.
     pub version: &'a str,
     /// The cluster.
-    pub cluster: &'a TalosClusterSpec,
+    pub cluster: &'a TalosCluster,
     /// All machines of the cluster.
     pub machines: &'a [&'a TalosMachine],
 }
@@ -46,13 +47,17 @@ impl Downgrade<'_> {
     }
 
     fn cluster_refusals(&self, target: Minor) -> Vec<String> {
-        let contract = contract_of(self.cluster);
+        let spec = &self.cluster.spec;
+        let contract = contract_of(spec);
         let is_too_new = Minor::of_release(contract).is_none_or(|contract| contract > target);
-        let would_be_upgraded_again = self.cluster.upgrade_policy == Some(UpgradePolicy::Automatic)
-            && is_older(self.version, &self.cluster.talos_version);
+        let would_be_upgraded_again = spec.upgrade_policy == Some(UpgradePolicy::Automatic)
+            && is_older(self.version, &spec.talos_version);
         let reasons = [
             is_too_new.then(|| {
                 format!("Talos {target} cannot read contract {contract} of the cluster")
+            }),
+            authorities::unsupported_by(self.version, self.cluster).map(|why| {
+                format!("{why}: first run ichor cluster rotate-ca --talos --with-pqc=false")
             }),
             would_be_upgraded_again.then(|| {
                 format!(
@@ -212,6 +217,7 @@ mod tests {
             ("controlplane", [11, 10], none(), none(), none(), "etcd 3.5, which does not start on the data of etcd 3.6"),
             ("controlplane", [13, 12], none(), none(), none(), ""),
             ("controlplane", [15, 14], none(), none(), none(), ""),
+            ("worker", [15, 14], none(), json!({"postQuantumCA": true}), none(), "ML-DSA CA needs Talos v1.15"),
             ("controlplane", [15, 14], none(), none(), needs("v1.15"), "must stay while worker b has document New"),
             ("controlplane", [16, 15], none(), none(), none(), "does not know whether Talos v1.15 can read the data of etcd"),
         ];
@@ -227,9 +233,13 @@ mod tests {
                 "endpoint": "https://10.5.0.2:6443", "talosVersion": "v1.14.0", "versionContract": "v1.10", "kubernetesVersion": "v1.33.0",
                 "secretsBundleRef": {"name": "prod"}, "kubernetesAccess": "bundle",
             });
+            let spec = serde_json::from_value(merged(spec, &cluster)).expect("a spec");
+            let mut object = TalosCluster::new("prod", spec);
+            object.status.get_or_insert_default().post_quantum_ca =
+                cluster["postQuantumCA"] == true;
             let request = Downgrade {
                 version: &format!("v1.{target}.5"),
-                cluster: &serde_json::from_value(merged(spec, &cluster)).expect("a spec"),
+                cluster: &object,
                 machines: &[&first, &second],
             };
             let found = request.refusals(&[&first]);

@@ -12,6 +12,7 @@
 //! - The UPS of the cluster: `ups`.
 
 pub mod access;
+pub mod authorities;
 pub mod budgets;
 pub mod database;
 pub mod dead_members;

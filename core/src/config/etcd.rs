@@ -2,7 +2,7 @@
 //! [restart-etcd-with-quorum].
 
 use super::lookup::{MAIN, find, has_stable_hostname};
-use ichor_crds::subnets_select;
+use ichor_crds::{ClusterCa, subnets_select};
 use ichor_machineconfig::talos::kinds::{self, Restarts};
 use ichor_machineconfig::{Config, network};
 use ipnet::IpNet;
@@ -13,7 +13,7 @@ use std::net::IpAddr;
 /// Why Talos restarts etcd for a change (`controllers/etcd/service.go`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EtcdRestart {
-    /// The image, the arguments or the subnets change, so etcd may not start again.
+    /// The image, the arguments, the subnets or the accepted CAs change, so etcd may not start again.
     Settings,
     /// Only the host name changes, which is the name of the member, or an address at which it listens.
     Host,
@@ -27,11 +27,19 @@ pub(super) fn restart(current: &Config, rendered: &Config) -> Option<EtcdRestart
     if setting(current, "image") != setting(rendered, "image")
         || arguments(current) != arguments(rendered)
         || listen_subnets(current) != listen_subnets(rendered)
+        || accepts_other_cas(current, rendered)
     {
         return Some(EtcdRestart::Settings);
     }
     (name(current) != name(rendered) || listen_addresses(current) != listen_addresses(rendered))
         .then_some(EtcdRestart::Host)
+}
+
+fn accepts_other_cas(current: &Config, rendered: &Config) -> bool {
+    let both = current
+        .trust(ClusterCa::Etcd)
+        .zip(rendered.trust(ClusterCa::Etcd));
+    both.is_some_and(|(old, new)| !old.accepts_same_as(&new))
 }
 
 /// Returns the host name, or else whether Talos makes up a stable one.

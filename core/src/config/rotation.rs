@@ -91,6 +91,7 @@ pub(crate) fn replaceable_fields(cluster: &TalosCluster, current: &Config) -> Ve
     let fields = |(ca, _)| match ca {
         ClusterCa::Talos => ["certs.os.crt", "certs.os.key"],
         ClusterCa::Kubernetes => ["certs.k8s.crt", "certs.k8s.key"],
+        ClusterCa::Etcd => ["certs.etcd.crt", "certs.etcd.key"],
     };
     cluster
         .rotated_cas()
@@ -105,7 +106,8 @@ pub(crate) fn replaceable_fields(cluster: &TalosCluster, current: &Config) -> Ve
 ///
 /// For the Talos CA, workers come last, because a worker learns from a control plane which Talos
 /// CAs to accept. When the old Kubernetes CA is dropped, control planes come last, because the API
-/// servers must accept that CA as long as a kubelet uses it.
+/// servers must accept that CA as long as a kubelet uses it. For the CA of etcd, each control plane
+/// must wait for its turn.
 pub(crate) fn keep_cas_if_served_last(
     cluster: &TalosCluster,
     is_control_plane: bool,
@@ -116,6 +118,7 @@ pub(crate) fn keep_cas_if_served_last(
         let comes_last = match ca {
             ClusterCa::Talos => rotation.pass.is_some() && !is_control_plane,
             ClusterCa::Kubernetes => rotation.pass == Some(Drop) && is_control_plane,
+            ClusterCa::Etcd => rotation.pass.is_some(),
         };
         let (issuing, _) = in_use(rotation);
         if comes_last && current.trust(ca).is_some_and(|trust| trust.has(issuing)) {
@@ -213,7 +216,7 @@ impl Wanted<'_> {
     }
 
     /// Returns the last rotation if it has the same new CA, so that this request continues it.
-    fn continued_rotation(&self) -> Option<&RotatedCa> {
+    pub(crate) fn continued_rotation(&self) -> Option<&RotatedCa> {
         self.last
             .filter(|last| is_same_pem(&last.certificate, self.certificate))
     }

@@ -157,7 +157,7 @@ fn cluster() -> TalosCluster {
 
 #[test]
 fn a_correction_leaves_the_machines_that_come_last_to_the_operation() {
-    use ClusterCa::{Kubernetes, Talos};
+    use ClusterCa::{Etcd, Kubernetes, Talos};
     for (ca, last, is_control_plane, runs, want) in [
         (Talos, "a b Accept", true, "a", "a b"),
         (Talos, "a b Accept", false, "a", "a"),
@@ -168,10 +168,14 @@ fn a_correction_leaves_the_machines_that_come_last_to_the_operation() {
         (Kubernetes, "a b Drop", false, "b a", "b"),
         (Kubernetes, "a b Drop", true, "b a", "b a"),
         (Kubernetes, "a b Drop", true, "a", "b"),
+        (Etcd, "a b Accept", true, "a", "a"),
+        (Etcd, "a b Issue", true, "a b", "a b"),
+        (Etcd, "a b Drop", true, "b a", "b a"),
+        (Etcd, "a b", true, "b a", "b"),
     ] {
         let (mut cluster, record) = (cluster(), record(last).expect("a record"));
         let [current, mut rendered] = [trust(runs), needed(&record, &trust(runs))].map(|trust| {
-            let mut config = Config::parse("machine: {}\ncluster: {}").expect("a configuration");
+            let mut config = Config::parse("machine: {}\ncluster: {}\n---\n{apiVersion: v1alpha1, kind: EtcdCAConfig, issuingCA: {cert: a, key: a}}").expect("a configuration");
             config.set_trust(ca, &trust, "");
             config
         });

@@ -2,8 +2,8 @@
 //! of control planes, configuration, connection, and then the machine's next step. The reasons are those of record 0060.
 
 use crate::MachineExt as _;
-use crate::cluster::dead_members;
 use crate::cluster::roles::{Suggestion, max_control_planes};
+use crate::cluster::{authorities, dead_members};
 use crate::common::version::{Minor, too_old};
 use crate::config::disks;
 use crate::config::encryption::{COMPLETE_BUNDLE, lacking, reported};
@@ -32,7 +32,7 @@ use kube::ResourceExt;
 /// Returns the machine's hold; `None` if the rule does not apply.
 type Rule = fn(&Facts, &Settings) -> Option<Hold>;
 
-const RULES: [Rule; 30] = [
+const RULES: [Rule; 31] = [
     approval,
     unique,
     cluster,
@@ -40,6 +40,7 @@ const RULES: [Rule; 30] = [
     identity,
     existing_cluster,
     contract,
+    authority,
     kubernetes,
     control_planes,
     keys,
@@ -185,6 +186,19 @@ fn contract(facts: &Facts, _: &Settings) -> Option<Hold> {
         "the machine was booted with Talos {booted}, which does not support contract {contract} of its cluster; boot a newer image"
     );
     Some(Hold::person(reason::UNSUPPORTED_TALOS_VERSION, text))
+}
+
+/// Both the booted Talos and the one that its installer may write must read the CA [cas-fit-talos].
+fn authority(facts: &Facts, settings: &Settings) -> Option<Hold> {
+    let booted = &facts.waiting()?.talos_version;
+    let cluster = facts.cluster.as_ref().ok()?;
+    let text = if let Some(why) = authorities::unsupported_by(booted, cluster) {
+        format!("{why}; boot a newer image")
+    } else {
+        let why = authorities::unsupported_by(&cluster.spec.talos_version, cluster)?;
+        format!("{why}; raise spec.talosVersion of the TalosCluster")
+    };
+    Some(Hold::person(reason::UNSUPPORTED_TALOS_VERSION, text).with_recheck(settings.probe))
 }
 
 /// Talos rejects a configuration with a version of Kubernetes that it does not support.

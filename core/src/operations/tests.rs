@@ -100,7 +100,7 @@ pub(crate) fn requests() -> Vec<(String, TalosOperationSpec)> {
         .expect("kinds");
     let block = json!({
         "name": "a", "machine": "a", "replacement": "b", "confirm": "a", "version": "v1.14.3", "snapshot": "s", "backupRef": {"name": "b"},
-        "target": {"role": "worker"}, "secretRef": {"name": "s"}, "talos": true, "kubernetes": true, "within": "3m",
+        "target": {"role": "worker"}, "secretRef": {"name": "s"}, "talos": true, "kubernetes": true, "etcd": true, "within": "3m",
     });
     let request = |kind: &Value, field: &str| {
         let spec = json!({"clusterRef": {"name": "prod"}, "kind": kind, field: block});

@@ -181,7 +181,7 @@ pub struct EtcdDefragment {
 /// Rotation of CAs in three passes each: accept the new CA, issue from it, drop the old one. Credentials from the old CA then stop working.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
-#[x_kube(validation = Rule::new("self.?talos.orValue(false) || self.?kubernetes.orValue(false)").message("set talos, kubernetes or both to true"))]
+#[x_kube(validation = Rule::new("self.?talos.orValue(false) || self.?kubernetes.orValue(false) || self.?etcd.orValue(false)").message("set talos, kubernetes or etcd to true"))]
 pub struct CaRotation {
     /// Secret in the same namespace whose key "bundle" contains the new CAs, in the format of "talosctl gen secrets". The other values in that bundle are not used. Keep the Secret after the operation.
     pub secret_ref: LocalReference,
@@ -191,6 +191,12 @@ pub struct CaRotation {
     /// Rotates the CA of the Kubernetes API (default false).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kubernetes: Option<bool>,
+    /// Rotates the CA of etcd (default false). Each control plane needs the document EtcdCAConfig, which contract v1.15 has.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub etcd: Option<bool>,
+    /// Allows a new CA whose key is weaker than that of the old one, such as P-384 after ML-DSA (default false).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub allow_weaker: Option<bool>,
     /// Maximum number of workers whose kubelet restarts at the same time (default 1).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 100))]
@@ -202,7 +208,7 @@ impl CaRotation {
     pub fn cas(&self) -> impl Iterator<Item = ClusterCa> + use<> {
         let all = ClusterCa::ALL
             .into_iter()
-            .zip([self.talos, self.kubernetes]);
+            .zip([self.talos, self.kubernetes, self.etcd]);
         all.filter_map(|(ca, is_set)| (is_set == Some(true)).then_some(ca))
     }
 }

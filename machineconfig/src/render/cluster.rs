@@ -3,6 +3,7 @@
 use super::Input;
 use super::draft::Draft;
 use crate::parse::leaf::host;
+use crate::settings::places::{Group, Place};
 use crate::talos::features::Feature;
 use crate::talos::schema::{MAIN, SAFEGUARDS};
 use crate::{Component, Config, Encryption, Secrets, Trust};
@@ -83,11 +84,16 @@ fn secrets(secrets: &Secrets) -> [(&'static str, &'static str, &str); 23] {
 
 /// During a rotation, a machine accepts the other CA, too.
 pub(super) fn accept_cas(config: &mut Config, secrets: &Secrets) {
-    for (ca, own) in ClusterCa::ALL
-        .into_iter()
-        .zip([&secrets.talos, &secrets.kubernetes])
+    for (ca, own) in
+        ClusterCa::ALL
+            .into_iter()
+            .zip([&secrets.talos, &secrets.kubernetes, &secrets.etcd])
     {
         if let Some(other) = &own.accepted {
+            // The main document has no list of accepted CAs for etcd.
+            if ca == ClusterCa::Etcd {
+                Group::EtcdCa.move_to(config, Place::Document);
+            }
             let trust = Trust {
                 issuing: own.crt.text.clone(),
                 accepted: vec![other.text.clone()],

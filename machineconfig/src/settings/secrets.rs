@@ -109,7 +109,10 @@ impl Secrets {
                 ..bundle.authority("certs.k8s.crt", "certs.k8s.key")?
             },
             aggregator: bundle.authority("certs.k8saggregator.crt", "certs.k8saggregator.key")?,
-            etcd: bundle.authority("certs.etcd.crt", "certs.etcd.key")?,
+            etcd: Authority {
+                accepted: bundle.optional_pem("certs.etcd.accepted")?,
+                ..bundle.authority("certs.etcd.crt", "certs.etcd.key")?
+            },
             service_account: bundle.pem("certs.k8sserviceaccount.key")?,
             entries,
             needs_identity: false,

@@ -13,7 +13,10 @@ use serde_json::{Value, json};
 /// document has PEM in base64.
 const KUBERNETES_CA_KIND: &str = "KubeAPIServerCAConfig";
 
-/// The CA certificates that a machine has for the Talos API or the Kubernetes API, as PEM.
+/// The same for the CA of etcd, since contract v1.15.
+const ETCD_CA_KIND: &str = "EtcdCAConfig";
+
+/// The CA certificates that a machine has for the Talos API, the Kubernetes API or etcd, as PEM.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Trust {
     /// The CA that issues certificates.
@@ -29,22 +32,20 @@ impl Trust {
     pub fn read(configuration: &str, ca: ClusterCa) -> Option<Self> {
         let nodes = yaml::parse(configuration, MAX_NODES).ok()?;
         let documents: Vec<Value> = nodes.iter().map(yaml::Node::to_value).collect();
-        let is_separate = |document: &&Value| {
-            ca == ClusterCa::Kubernetes && document["kind"] == KUBERNETES_CA_KIND
-        };
+        let is_separate = |document: &&Value| is_separate(document, ca);
         let is_main = |document: &&Value| document.is_object() && document["kind"].is_null();
         let separate = documents.iter().find(is_separate);
         Self::in_document(separate.or_else(|| documents.iter().find(is_main))?, ca)
     }
 
     fn in_document(document: &Value, ca: ClusterCa) -> Option<Self> {
-        let mut certificates: Vec<String> = if document["kind"] == KUBERNETES_CA_KIND {
+        let mut certificates: Vec<String> = if is_separate(document, ca) {
             std::iter::once(&document["issuingCA"]["cert"])
                 .chain(items(&document["acceptedCAs"]))
                 .filter_map(|pem| pem.as_str().map(str::to_owned))
                 .collect()
         } else {
-            let fields = &document[section(ca)];
+            let fields = section(document, ca);
             std::iter::once(&fields["ca"])
                 .chain(items(&fields["acceptedCAs"]))
                 .filter_map(|authority| decoded(&authority["crt"]))
@@ -61,11 +62,19 @@ impl Trust {
         })
     }
 
+    /// Returns the issuing CA and the accepted CAs.
+    pub fn all(&self) -> impl Iterator<Item = &String> {
+        std::iter::once(&self.issuing).chain(&self.accepted)
+    }
+
+    /// Whether both accept the same CAs, whichever of them issues.
+    pub fn accepts_same_as(&self, other: &Self) -> bool {
+        self.all().all(|pem| other.has(pem)) && other.all().all(|pem| self.has(pem))
+    }
+
     /// Whether a certificate belongs to the issuing CA or to an accepted CA.
     pub fn has(&self, certificate: &str) -> bool {
-        std::iter::once(&self.issuing)
-            .chain(&self.accepted)
-            .any(|trusted| is_same_pem(trusted, certificate))
+        self.all().any(|trusted| is_same_pem(trusted, certificate))
     }
 }
 
@@ -84,6 +93,13 @@ impl Config {
             .any(|document| document.kind() == KUBERNETES_CA_KIND)
     }
 
+    /// Whether the CA of etcd has its own document, without which etcd accepts no second CA.
+    pub fn has_etcd_ca_document(&self) -> bool {
+        self.documents()
+            .iter()
+            .any(|document| document.kind() == ETCD_CA_KIND)
+    }
+
     /// Returns the CA certificates of an API, or `None` if the configuration has none.
     pub fn trust(&self, ca: ClusterCa) -> Option<Trust> {
         let document = self.documents.get(self.ca_document_index(ca)?)?;
@@ -100,7 +116,7 @@ impl Config {
             return;
         };
         let mut accepted: Vec<Value> = Vec::new();
-        let fields = if document.kind() == KUBERNETES_CA_KIND {
+        let fields = if is_separate(&document.value, ca) {
             let fields = &mut document.value;
             if fields["issuingCA"].is_object() {
                 fields["issuingCA"] = json!({"cert": trust.issuing, "key": key});
@@ -110,7 +126,7 @@ impl Config {
             accepted.extend(trust.accepted.iter().map(|pem| json!(pem)));
             fields
         } else {
-            let fields = &mut document.value[section(ca)];
+            let fields = section_mut(&mut document.value, ca);
             fields["ca"]["crt"] = encoded(&trust.issuing);
             if decoded(&fields["ca"]["key"]).is_some() {
                 fields["ca"]["key"] = encoded(key);
@@ -145,10 +161,13 @@ impl Config {
         if source.kind() != target.kind() {
             return;
         }
-        let (source, target) = if source.kind() == KUBERNETES_CA_KIND {
+        let (source, target) = if is_separate(&source.value, ca) {
             (&source.value, &mut target.value)
         } else {
-            (&source.value[section(ca)], &mut target.value[section(ca)])
+            (
+                section(&source.value, ca),
+                section_mut(&mut target.value, ca),
+            )
         };
         let Some(target) = target.as_object_mut() else {
             return;
@@ -171,16 +190,40 @@ impl Config {
         match ca {
             ClusterCa::Kubernetes => find(KUBERNETES_CA_KIND).or_else(|| find(MAIN)),
             ClusterCa::Talos => find(MAIN),
+            // A worker has no CA of etcd.
+            ClusterCa::Etcd => {
+                find(ETCD_CA_KIND).or_else(|| self.find(MAIN, "/cluster/etcd/ca").and(find(MAIN)))
+            }
         }
     }
 }
 
-/// Returns the section of the main document that has the CAs of an API.
-fn section(ca: ClusterCa) -> &'static str {
+/// Whether a document has nothing but the CAs of an API.
+fn is_separate(document: &Value, ca: ClusterCa) -> bool {
     match ca {
-        ClusterCa::Talos => "machine",
-        ClusterCa::Kubernetes => "cluster",
+        ClusterCa::Talos => false,
+        ClusterCa::Kubernetes => document["kind"] == KUBERNETES_CA_KIND,
+        ClusterCa::Etcd => document["kind"] == ETCD_CA_KIND,
     }
+}
+
+/// Returns the path of the section in the main document that has the CAs of an API.
+fn section_path(ca: ClusterCa) -> &'static [&'static str] {
+    match ca {
+        ClusterCa::Talos => &["machine"],
+        ClusterCa::Kubernetes => &["cluster"],
+        ClusterCa::Etcd => &["cluster", "etcd"],
+    }
+}
+
+fn section(main: &Value, ca: ClusterCa) -> &Value {
+    let path = section_path(ca).iter();
+    path.fold(main, |parent, name| &parent[*name])
+}
+
+fn section_mut(main: &mut Value, ca: ClusterCa) -> &mut Value {
+    let path = section_path(ca).iter();
+    path.fold(main, |parent, name| &mut parent[*name])
 }
 
 fn items(value: &Value) -> impl Iterator<Item = &Value> {
@@ -205,6 +248,8 @@ mod tests {
     use crate::CONTRACTS;
     use crate::sample;
 
+    const APIS: [ClusterCa; 2] = [ClusterCa::Talos, ClusterCa::Kubernetes];
+
     fn pem(name: &str) -> String {
         format!("-----BEGIN CERTIFICATE-----\n{name}\n-----END CERTIFICATE-----\n")
     }
@@ -213,7 +258,7 @@ mod tests {
     fn the_cas_are_read_beside_a_setting_of_the_wrong_type() {
         for contract in CONTRACTS {
             for is_control_plane in [false, true] {
-                for ca in ClusterCa::ALL {
+                for ca in APIS {
                     let trust = Trust {
                         issuing: pem("new"),
                         accepted: vec![pem("old")],
@@ -235,6 +280,25 @@ mod tests {
     }
 
     #[test]
+    fn only_a_control_plane_has_a_ca_of_etcd() {
+        let new = Trust {
+            issuing: pem("new"),
+            accepted: Vec::new(),
+        };
+        for contract in CONTRACTS {
+            for is_control_plane in [false, true] {
+                let mut config = sample(contract, is_control_plane).expect("a sample");
+                config.set_trust(ClusterCa::Etcd, &new, "key");
+                assert_eq!(
+                    Trust::read(&config.to_yaml(), ClusterCa::Etcd),
+                    is_control_plane.then(|| new.clone()),
+                    "{contract}"
+                );
+            }
+        }
+    }
+
+    #[test]
     fn every_contract_keeps_its_cas_and_gives_no_worker_a_key() {
         let both = Trust {
             issuing: pem("new"),
@@ -247,13 +311,10 @@ mod tests {
         for contract in CONTRACTS {
             for (is_control_plane, ca) in [false, true]
                 .into_iter()
-                .flat_map(|is_control_plane| ClusterCa::ALL.map(|ca| (is_control_plane, ca)))
+                .flat_map(|is_control_plane| APIS.map(|ca| (is_control_plane, ca)))
             {
                 let mut config = sample(contract, is_control_plane).expect("a sample");
-                let other = ClusterCa::ALL
-                    .into_iter()
-                    .find(|other| *other != ca)
-                    .expect("a CA");
+                let other = APIS.into_iter().find(|other| *other != ca).expect("a CA");
                 let untouched = config.trust(other);
                 for trust in [&both, &only_new] {
                     config.set_trust(ca, trust, "the-key");

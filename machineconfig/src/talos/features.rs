@@ -66,6 +66,11 @@ pub enum Feature {
     GrowingDisks,
     /// talosctl gives the CAs of a new cluster P-384 keys.
     P384Keys,
+    /// The CA of the Talos API may have an ML-DSA key.
+    PostQuantumCa,
+    /// `kube-root-ca.crt` has all accepted CAs, so it does not show from which one the controller
+    /// manager issues.
+    AllRootCas,
 }
 
 impl Feature {
@@ -90,8 +95,10 @@ impl Feature {
             | Self::UnattendedInstall => (14, 0),
             Self::StorageClientFiles => (14, 8),
             Self::TpmLock => (14, 9),
-            Self::EtcdControllers
+            Self::AllRootCas
+            | Self::EtcdControllers
             | Self::P384Keys
+            | Self::PostQuantumCa
             | Self::EtcdDocuments
             | Self::ExactMerges
             | Self::GrowingDisks

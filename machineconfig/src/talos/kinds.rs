@@ -134,7 +134,7 @@ pub(crate) const ROWS: &[Row] = &[
     row("DummyLinkConfig",                 LIVE,           Nothing,           CreatesLink,    Allowed,    Hidden, Hardware, "links"),
     row("EnvironmentConfig",               AT_BOOT,        Nothing,           Safe,           Allowed,    Hidden, Cluster,  "environment"),
     row("EtcFileConfig",                   LIVE,           Nothing,           Safe,           Allowed,    Hidden, Cluster,  "etc-file"),
-    row("EtcdCAConfig",                    ETCD,           InRotation,        Safe,           Never,      Hidden, Cluster,  "etcd-ca"),
+    row("EtcdCAConfig",                    ETCD,           Etcd,              Safe,           Never,      Hidden, Cluster,  "etcd-ca"),
     row("EtcdMemberConfig",                ETCD,           Etcd,              Safe,           Allowed,    Hidden, Role,     "etcd"),
     row("EthernetConfig",                  LIVE,           Nothing,           CutsOff,        Allowed,    Hidden, Hardware, "links"),
     row("EventSinkConfig",                 LIVE,           Nothing,           Safe,           Allowed,    Hidden, Cluster,  "event-sink"),

@@ -26,7 +26,7 @@ spec:
   variables:
   - name: hasRotatedKeys
     expression: >-
-      [params.?status.?rotatedCAs.?talos, params.?status.?rotatedCAs.?kubernetes].exists(ca,
+      [params.?status.?rotatedCAs.?talos, params.?status.?rotatedCAs.?kubernetes, params.?status.?rotatedCAs.?etcd].exists(ca,
       oldObject.metadata.name in [ca.?secret.orValue(''), ca.?previousSecret.orValue('')])
   - name: inUse
     expression: >-

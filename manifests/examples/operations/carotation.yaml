@@ -17,3 +17,5 @@ spec:
     talos: true
     # If Ichor runs in this cluster, use ichor cluster rotate-ca: it also gives you a kubeconfig that works afterwards.
     kubernetes: false
+    # Needs contract v1.15.
+    etcd: false

@@ -118,6 +118,7 @@ pub fn part(ca: ClusterCa) -> Part {
     match ca {
         ClusterCa::Talos => Part::TalosApi,
         ClusterCa::Kubernetes => Part::Kubernetes,
+        ClusterCa::Etcd => Part::Etcd,
     }
 }
 
@@ -179,7 +180,7 @@ mod tests {
             };
             let rotated = RotatedCas {
                 talos: Some(rotation),
-                kubernetes: None,
+                ..RotatedCas::default()
             };
             let got = keychain
                 .bundle(&rotated)

@@ -142,6 +142,8 @@ impl Nodes {
                     name: name("name")?,
                     is_restarted: template["annotations"][RESTARTED_AT] == restarted_at,
                     is_rolled_out: is_observed && updated >= desired && available >= desired,
+                    manual_selector: (object["spec"]["updateStrategy"]["type"] == "OnDelete")
+                        .then(|| format!("k8s-app={app}")),
                 };
                 Some((rank, workload))
             };

@@ -28,6 +28,7 @@ mod presence;
 mod readiness;
 mod removal;
 mod restore;
+mod rotation;
 mod snapshot;
 mod time_servers;
 mod user_volumes;

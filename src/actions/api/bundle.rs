@@ -36,8 +36,10 @@ pub fn merge_string_data(secret: &mut Secret) {
 }
 
 /// Creates the secrets of a new cluster with the keys that this version of talosctl would choose.
-pub fn new_bundle(talos_version: &str) -> anyhow::Result<Zeroizing<String>> {
-    let keys = if Feature::P384Keys.is_in(talos_version) {
+pub fn new_bundle(talos_version: &str, with_pqc: bool) -> anyhow::Result<Zeroizing<String>> {
+    let keys = if with_pqc {
+        CaKeys::MlDsaAndP384
+    } else if Feature::P384Keys.is_in(talos_version) {
         CaKeys::P384
     } else {
         CaKeys::Ed25519AndP256

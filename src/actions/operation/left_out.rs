@@ -5,11 +5,13 @@ use super::access::{API_TIMEOUT, as_administrator};
 use crate::actions::api::error::bounded;
 use crate::actions::text::rows::visible;
 use crate::runtime::clock;
-use ichor_core::HasConditions as _;
 use ichor_core::common::text::listed;
+use ichor_core::common::version::Feature;
 use ichor_core::machines::node_of;
+use ichor_core::{HasConditions as _, MachineExt as _};
 use ichor_crds::conditions::{READY, machine::CURRENT_CONFIG_UNAVAILABLE};
 use ichor_crds::{CaRotation, ClusterCa, TalosAccessRequest, TalosCluster, TalosMachine};
+use ichor_machineconfig::contract_of;
 use kube::Api;
 use kube::api::ListParams;
 use kube::{Client, ResourceExt as _};
@@ -21,8 +23,24 @@ pub(super) async fn warnings(
     machines: &[TalosMachine],
     rotation: &CaRotation,
 ) -> Vec<String> {
-    let orphans = orphan_warning(client, cluster, machines).await;
-    let unreachable = unreachable_warning(machines);
+    let concerns_workers = rotation.cas().any(|ca| ca != ClusterCa::Etcd);
+    let orphans = if concerns_workers {
+        orphan_warning(client, cluster, machines).await
+    } else {
+        None
+    };
+    let concerned = machines
+        .iter()
+        .filter(|machine| concerns_workers || machine.is_control_plane());
+    let unreachable = unreachable_warning(concerned);
+    let contract = contract_of(&cluster.spec);
+    let lacks_etcd_document =
+        rotation.etcd == Some(true) && !Feature::EtcdDocuments.is_in_contract(contract);
+    let old_contract = lacks_etcd_document.then(|| {
+        format!(
+            "contract {contract} has no EtcdCAConfig. Unless each control plane has that document, the rotation fails before it changes anything. ichor config migrate leads to v1.15"
+        )
+    });
     let talosconfigs = if rotation.talos == Some(true) {
         talosconfig_warning(client, cluster).await
     } else {
@@ -31,6 +49,7 @@ pub(super) async fn warnings(
     rotation
         .cas()
         .filter_map(|ca| earlier_rotation_warning(cluster, rotation, ca))
+        .chain(old_contract)
         .chain(orphans)
         .chain(unreachable)
         .chain(talosconfigs)
@@ -68,14 +87,13 @@ async fn orphan_warning(
 }
 
 /// Names the approved machines whose configuration Ichor could not read at the last check.
-fn unreachable_warning(machines: &[TalosMachine]) -> Option<String> {
+fn unreachable_warning<'a>(machines: impl Iterator<Item = &'a TalosMachine>) -> Option<String> {
     let is_unreachable = |machine: &TalosMachine| {
         machine.conditions().iter().any(|condition| {
             condition.type_ == READY && condition.reason == CURRENT_CONFIG_UNAVAILABLE
         })
     };
     let names: Vec<_> = machines
-        .iter()
         .filter(|machine| machine.is_approved() && is_unreachable(machine))
         .map(TalosMachine::label)
         .collect();

@@ -18,12 +18,13 @@ use http::{Request, StatusCode};
 use ichor_certs::bundle::CaPair;
 use ichor_certs::{KeyKind, SecretsBundle};
 use ichor_core::MachineExt as _;
+use ichor_core::cluster::authorities::rotation_refusal;
 use ichor_core::common::text::hash;
 use ichor_core::common::version::Feature;
 use ichor_core::config::rotation::in_use;
 use ichor_crds::{
     BUNDLE_KEY, CaRotation, ClusterCa, LocalReference, OperationKind, RotatedCa, RotationPass,
-    TalosCluster, TalosOperation,
+    TalosCluster, TalosMachine, TalosOperation,
 };
 use jiff::SignedDuration;
 use k8s_openapi::ByteString;
@@ -40,7 +41,10 @@ const KUBECONFIG_VALIDITY: SignedDuration = SignedDuration::from_hours(30 * 24);
 /// Where the new CAs come from.
 pub enum Origin {
     /// The CAs of an unfinished rotation if there is one, and otherwise newly created CAs.
-    New,
+    New {
+        /// Whether the Talos CA gets an ML-DSA key. By default, it keeps its kind.
+        with_pqc: Option<bool>,
+    },
     /// A file with this name and content.
     File(String, String),
     /// The Secret with this name.
@@ -77,7 +81,9 @@ impl Rotation {
         let name = cluster.name_any();
         let namespace = cluster.namespace().unwrap_or_default();
         let keychain = read_keychain(client, cluster).await?;
-        let NewCas { pairs, stored_in } = new_cas(client, cluster, &keychain, cas, origin).await?;
+        let machines = approved_machines(client, cluster).await?;
+        let NewCas { pairs, stored_in } =
+            new_cas(client, (cluster, &machines), &keychain, cas, origin).await?;
         let certificates: String = pairs.iter().map(|(_, pair)| pair.certificate()).collect();
         let digest = hash(&certificates);
         let secret = stored_in
@@ -89,6 +95,7 @@ impl Rotation {
         let mut previous_cas_file = String::from("{}");
         let mut rotated_after = cluster.rotated_cas().clone();
         let mut kinds = Vec::new();
+        let mut is_weaker = false;
         for (ca, pair) in &pairs {
             let in_bundle = keychain.in_bundle(*ca)?;
             let wanted = wanted(*ca, (pair, &secret), &in_bundle, cluster.rotated_cas());
@@ -103,6 +110,7 @@ impl Rotation {
             let mut status_entry = wanted.trusting_both_cas();
             if let Some(previous) = keychain.find(*ca, &status_entry.previous) {
                 kinds.push(describe_kinds(*ca, previous.kind(), pair.kind()));
+                is_weaker |= pair.kind().is_weaker_than(previous.kind());
                 previous_cas_file = previous
                     .put_into(previous_cas_file.as_bytes(), None)?
                     .to_string();
@@ -130,6 +138,9 @@ impl Rotation {
             secret_ref: LocalReference::new(&secret),
             talos: cas.contains(&ClusterCa::Talos).then_some(true),
             kubernetes: cas.contains(&ClusterCa::Kubernetes).then_some(true),
+            etcd: cas.contains(&ClusterCa::Etcd).then_some(true),
+            // Only a flag or a file of the user gives a weaker key, and the plan says so.
+            allow_weaker: is_weaker.then_some(true),
             max_unavailable,
         });
         Ok(Self {
@@ -200,11 +211,16 @@ struct NewCas {
 /// Reads the new CAs from their origin, or creates them.
 async fn new_cas(
     client: &Client,
-    cluster: &TalosCluster,
+    (cluster, machines): (&TalosCluster, &[TalosMachine]),
     keychain: &Keychain,
     cas: &[ClusterCa],
     origin: Origin,
 ) -> Result<NewCas> {
+    let with_pqc = match origin {
+        Origin::New { with_pqc } => with_pqc,
+        Origin::File(..) | Origin::Secret(_) => None,
+    };
+    let create = |ca| create_ca((cluster, machines), keychain, ca, with_pqc);
     let secrets: Api<Secret> =
         Api::namespaced(client.clone(), &cluster.namespace().unwrap_or_default());
     let read_secret = async |name: &str, chosen_by: ChosenBy| {
@@ -234,13 +250,13 @@ async fn new_cas(
             chosen_by: ChosenBy::Person,
         },
         (Origin::Secret(name), _) => read_secret(&name, ChosenBy::Person).await?,
-        (Origin::New, Some(last)) => {
+        (Origin::New { .. }, Some(last)) => {
             read_secret(&last.secret, ChosenBy::UnfinishedRotation).await?
         }
-        (Origin::New, None) => {
+        (Origin::New { .. }, None) => {
             let mut pairs = Vec::new();
             for &ca in cas {
-                pairs.push((ca, create_ca(client, cluster, keychain, ca).await?));
+                pairs.push((ca, create(ca)?));
             }
             return Ok(NewCas {
                 pairs,
@@ -257,29 +273,38 @@ async fn new_cas(
             pair
         } else {
             stored_in = None;
-            create_ca(client, cluster, keychain, ca).await?
+            create(ca)?
         };
         pair.authority(now)
             .with_context(|| source.description.clone())?;
+        let is_post_quantum = pair.kind().is_post_quantum();
+        ensure!(
+            ca != ClusterCa::Talos || with_pqc.is_none_or(|wanted| wanted == is_post_quantum),
+            "an unfinished rotation gives the {ca} a key of the kind {}, which contradicts --with-pqc. Finish it without that flag, and then rotate again",
+            pair.kind()
+        );
         pairs.push((ca, pair));
     }
     Ok(NewCas { pairs, stored_in })
 }
 
-/// Creates the successor of the CA that the cluster uses.
-async fn create_ca(
-    client: &Client,
-    cluster: &TalosCluster,
+/// Creates the successor of the CA that the cluster uses, unless the Talos of a machine is too old for it.
+fn create_ca(
+    (cluster, machines): (&TalosCluster, &[TalosMachine]),
     keychain: &Keychain,
     ca: ClusterCa,
+    with_pqc: Option<bool>,
 ) -> Result<CaPair> {
     let current = CaPair::read(&keychain.bundle(cluster.rotated_cas())?, part(ca))?;
-    let machines = approved_machines(client, cluster).await?;
     let prefers_p384 = machines.iter().all(|machine| {
         let version = machine.talos_version();
         version.is_some_and(|version| Feature::P384Keys.is_in(version))
     });
-    let kind = current.kind().successor(prefers_p384);
+    let with_pqc = with_pqc.filter(|_| ca == ClusterCa::Talos);
+    let kind = current.kind().successor(prefers_p384, with_pqc);
+    if let Some(why) = rotation_refusal(ca, kind.is_post_quantum(), machines) {
+        bail!(why);
+    }
     Ok(CaPair::create(part(ca), kind, clock::now())?)
 }
 
@@ -289,7 +314,12 @@ fn describe_kinds(ca: ClusterCa, old: KeyKind, new: KeyKind) -> String {
     } else {
         ""
     };
-    format!("The {ca} has {old}, and the new one has {new}{remark}.")
+    let lost_clients = if new.is_post_quantum() && !old.is_post_quantum() {
+        " Clients without ML-DSA then LOSE ACCESS to the machines, such as talosctl before 1.15, and Ichor 0.12."
+    } else {
+        ""
+    };
+    format!("The {ca} has {old}, and the new one has {new}{remark}.{lost_clients}")
 }
 
 /// A file or a Secret with new CAs.
@@ -332,7 +362,7 @@ impl Source {
             Some(unfinished @ RotatedCa { pass: Some(_), .. }) => {
                 let same = found.filter(|pair| pair.is(&unfinished.certificate));
                 same.map(Some).context(
-                    "the unfinished rotations of the two CAs have different Secrets; continue one after the other",
+                    "the unfinished rotations of the CAs have different Secrets; continue one after the other",
                 )
             }
         }
@@ -376,7 +406,7 @@ fn immutable_secret(name: &str, namespace: &str, files: [(&str, String); 2]) -> 
     secret
 }
 
-/// Returns the secrets bundle with the new CAs. An unfinished rotation of the other CA is treated
+/// Returns the secrets bundle with the new CAs. An unfinished rotation of another CA is treated
 /// as finished, because a bundle cannot hold both an old and a new CA.
 fn final_bundle(
     mut keychain: Keychain,
@@ -384,7 +414,7 @@ fn final_bundle(
     mut after: ichor_crds::RotatedCas,
 ) -> Result<String> {
     keychain.add(Some(new));
-    for rotation in [&mut after.talos, &mut after.kubernetes]
+    for rotation in [&mut after.talos, &mut after.kubernetes, &mut after.etcd]
         .into_iter()
         .flatten()
     {

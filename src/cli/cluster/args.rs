@@ -4,6 +4,7 @@ use crate::cli::connect::KubeArgs;
 use crate::cli::dry_run::DryRun;
 use crate::cli::output::OutputFormat;
 use crate::runtime::{file, names};
+use ichor_core::common::version::Feature;
 use ichor_crds::{
     AccessMode, Cidr, CiliumSettings, CniProvider, CniSettings, Discovery, LocalReference, Network,
     NodeAddress, TalosCluster, TalosClusterSpec,
@@ -50,7 +51,7 @@ pub struct CreateArgs {
     #[arg(long, value_name = "URL")]
     endpoint: String,
     /// Use this secrets bundle instead of a new one: a file from "talosctl gen secrets", or "-" for standard input.
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", conflicts_with = "with_pqc")]
     pub bundle: Option<PathBuf>,
     /// Bootstrap a new, empty etcd, although --bundle gives existing secrets. Never use this for a running cluster.
     #[arg(long)]
@@ -92,9 +93,12 @@ pub struct CreateArgs {
 /// The settings of a new cluster, which `ichor init` has as well.
 #[derive(Debug, clap::Args)]
 pub struct SettingsArgs {
-    /// Expected Talos version. Without an installer image, a machine installs the version it booted [default: v1.14.0; ichor init takes a later release that all machines have booted].
+    /// Expected Talos version. Without an installer image, a machine installs the version it booted [default: v1.14.0, or v1.15.0 with --with-pqc; ichor init takes a later release that all machines have booted].
     #[arg(long, value_name = "VERSION")]
     talos_version: Option<String>,
+    /// Give the CA of the Talos API a post-quantum ML-DSA key. Machines and talosctl then need Talos 1.15.
+    #[arg(long)]
+    pub with_pqc: bool,
     /// Kubernetes version of the cluster.
     #[arg(long, value_name = "VERSION", default_value = "v1.37.0")]
     kubernetes_version: String,
@@ -208,6 +212,12 @@ impl SettingsArgs {
             !is_mixed,
             "the flags for Cilium need --cni cilium; remove them, or change --cni"
         );
+        let feature = Feature::PostQuantumCa;
+        anyhow::ensure!(
+            !self.with_pqc || feature.is_in(&self.talos_version()),
+            "--with-pqc needs Talos {} or later; remove it, or change --talos-version",
+            feature.since()
+        );
         Ok(())
     }
 
@@ -234,7 +244,8 @@ impl SettingsArgs {
 
     /// Returns the version of Talos, with its `v`.
     pub fn talos_version(&self) -> String {
-        version(self.talos_version.as_deref().unwrap_or("v1.14.0"))
+        let default = if self.with_pqc { "v1.15.0" } else { "v1.14.0" };
+        version(self.talos_version.as_deref().unwrap_or(default))
     }
 
     /// Whether the user has named a version of Talos.

@@ -70,7 +70,7 @@ fn new_secret(args: &CreateArgs) -> anyhow::Result<Secret> {
     let Some(path) = &args.bundle else {
         let mut screen = Screen::on_stderr();
         screen.show_spinner("creating the keys of the cluster");
-        let created = new_bundle(&args.settings.talos_version());
+        let created = new_bundle(&args.settings.talos_version(), args.settings.with_pqc);
         screen.clear_spinner();
         return Ok(bundle_secret(name, namespace, &created?));
     };

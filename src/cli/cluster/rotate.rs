@@ -1,4 +1,4 @@
-//! `ichor cluster rotate-ca`: replaces the CA of the Talos API, of the Kubernetes API, or both.
+//! `ichor cluster rotate-ca`: replaces the CAs of the Talos API, the Kubernetes API and etcd.
 
 use crate::actions::api::cluster::find_cluster;
 use crate::actions::operation::rotation::{Origin, Rotation, across_rotation};
@@ -16,6 +16,7 @@ use std::path::PathBuf;
 /// Arguments of `ichor cluster rotate-ca`.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = EXIT_CODES, group = clap::ArgGroup::new("cas").required(true).multiple(true))]
+#[allow(clippy::struct_excessive_bools, reason = "they are flags")]
 pub struct RotateArgs {
     #[command(flatten)]
     cluster: ClusterName,
@@ -25,6 +26,13 @@ pub struct RotateArgs {
     /// Rotate the CA of the Kubernetes API. Every kubeconfig stops working.
     #[arg(long, group = "cas")]
     kubernetes: bool,
+    /// Rotate the CA of etcd, which needs contract v1.15. etcd and the API server restart twice on each control plane.
+    #[arg(long, group = "cas")]
+    etcd: bool,
+    /// Give the Talos CA a post-quantum ML-DSA key, which needs Talos 1.15 on each machine. With "false", go back to P-384 [default: keep the kind of the key].
+    #[arg(long, value_name = "true|false", hide_possible_values = true, num_args = 0..=1, require_equals = true, default_missing_value = "true",
+          conflicts_with_all = ["from", "secret"])]
+    with_pqc: Option<bool>,
     /// Take the new CAs from this secrets bundle instead of creating them; "-" reads standard input. If the machines already use these CAs, Ichor starts to use them, too.
     #[arg(long, value_name = "FILE")]
     from: Option<PathBuf>,
@@ -49,12 +57,18 @@ pub async fn rotate(args: &RotateArgs) -> anyhow::Result<Outcome> {
     let origin = match (&args.from, &args.secret) {
         (Some(path), _) => Origin::File(file::name(path), file::input(path, "secrets bundle")?),
         (None, Some(name)) => Origin::Secret(name.clone()),
-        (None, None) => Origin::New,
+        (None, None) => Origin::New {
+            with_pqc: args.with_pqc,
+        },
     };
+    anyhow::ensure!(
+        args.talos || args.with_pqc.is_none(),
+        "--with-pqc needs --talos, because only the Talos CA can have an ML-DSA key"
+    );
     // The flags are in the order of `ClusterCa::ALL`.
     let cas: Vec<_> = ClusterCa::ALL
         .into_iter()
-        .zip([args.talos, args.kubernetes])
+        .zip([args.talos, args.kubernetes, args.etcd])
         .filter_map(|(ca, is_set)| is_set.then_some(ca))
         .collect();
     let watch = &args.start.watch;

@@ -220,10 +220,12 @@ impl ClusterReconciler {
         let read_at = clock::monotonic();
         let managed = self.services.clusters.managed(Arc::clone(&cluster)).await;
         let ca_expiry = managed.as_ref().ok().map(ca_expiry);
+        let is_post_quantum = managed.as_ref().ok().map(|it| it.bundle.is_post_quantum());
         let secrets = self.secrets(&cluster, managed, now).await?;
         let is_usable = matches!(secrets, Secrets::Usable(_));
         let mut status = report(&cluster, secrets, now);
-        // The times stay while the bundle cannot be read.
+        // The facts about the CAs stay while the bundle cannot be read.
+        status.post_quantum_ca = is_post_quantum.unwrap_or(status.post_quantum_ca);
         status.ca_expiry = ca_expiry.unwrap_or(status.ca_expiry);
         status.controller_node = match &self.services.own_node {
             Some(node) if self.services.machines.may_run_in(&cluster.name_any()).await => {

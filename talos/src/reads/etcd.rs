@@ -26,6 +26,14 @@ const RUNNING_SETTINGS: Type = Type {
     namespace: "etcd",
     name: "EtcdServiceSpecs.etcd.talos.dev",
 };
+const CERTIFICATES: Type = Type {
+    namespace: "etcd",
+    name: "PKIStatuses.etcd.talos.dev",
+};
+const API_SERVER_CERTIFICATES: Type = Type {
+    namespace: "controlplane",
+    name: "SecretStatuses.kubernetes.talos.dev",
+};
 
 /// What a control plane with Talos 1.15 or later says about its place in etcd.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -156,6 +164,25 @@ impl Connection {
         };
         let wanted: Option<specs::EtcdSpec> = self.get(SETTINGS, "etcd").await?;
         Ok(wanted.is_none_or(|wanted| !has_settings(&running, &wanted)))
+    }
+
+    /// Whether etcd and the API server have certificates from the CA with the fingerprint `issuing`, and
+    /// files with the CAs of the fingerprint `accepted`. A running etcd must also have started with
+    /// the latter, because it reads them only then (`pkg/rotate/pki/etcd` of Talos).
+    pub async fn uses_etcd_cas(&self, issuing: &str, accepted: &str) -> Result<bool, TalosError> {
+        let (etcd, api_server, running) = tokio::try_join!(
+            self.get::<specs::EtcdPkiStatus>(CERTIFICATES, "etcd"),
+            self.get::<specs::SecretsStatus>(API_SERVER_CERTIFICATES, "static-pods"),
+            self.get::<specs::EtcdServiceSpec>(RUNNING_SETTINGS, "etcd"),
+        )?;
+        let has_etcd_files = etcd.is_some_and(|files| {
+            files.ca_fingerprint == accepted && files.issuing_ca_fingerprint == issuing
+        });
+        let has_api_server_files = api_server.is_some_and(|files| {
+            files.etcd_ca_fingerprint == accepted && files.etcd_issuing_ca_fingerprint == issuing
+        });
+        let has_restarted = running.is_none_or(|running| running.ca_fingerprint == accepted);
+        Ok(has_etcd_files && has_api_server_files && has_restarted)
     }
 
     /// The ID of the node's own member; `None` if it has none.

@@ -111,18 +111,30 @@ impl Connection {
 
     /// The state of the API server on the control plane with this Node name.
     pub async fn api_server(&self, node: &str, now: Timestamp) -> Result<ApiServer, TalosError> {
-        let id = format!("kube-system/kube-apiserver-{node}");
+        let state = self.static_pod_state("kube-apiserver", node, now).await?;
+        Ok(state.unwrap_or(ApiServer::NotReady))
+    }
+
+    /// The same for any static Pod of the control plane. Returns `None` if Talos defines no such Pod.
+    pub async fn static_pod_state(
+        &self,
+        pod: &str,
+        node: &str,
+        now: Timestamp,
+    ) -> Result<Option<ApiServer>, TalosError> {
+        let id = format!("kube-system/{pod}-{node}");
         let (definition, reported) = tokio::try_join!(
-            self.metadata(STATIC_PODS, "kube-apiserver"),
+            self.metadata(STATIC_PODS, pod),
             self.resource(STATIC_POD_STATUSES, &id, POD_STATUS_LIMIT),
         )?;
         let Some(definition) = definition else {
-            return Ok(ApiServer::NotReady);
+            return Ok(None);
         };
         let status = reported
             .and_then(|resource| resource.spec)
             .map(|spec| spec.yaml_spec);
         api_server_state(&definition, status.as_deref(), now)
+            .map(Some)
             .ok_or_else(|| self.invalid_answer(STATIC_POD_STATUSES.name))
     }
 

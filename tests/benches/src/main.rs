@@ -83,8 +83,8 @@ enum Part {
     Large(large::Args),
     /// Hold connections as slow clients and print the results.
     Hold(hold::Args),
-    /// Mint client certificates and print how many there were.
-    Mint,
+    /// Mint client certificates, dial a server, and print the rates.
+    Mint(mint::Args),
     /// Render machine configurations and print how many there were.
     Render(configurations::Args),
     /// Compare two long machine configurations and print the memory that this needs.
@@ -99,7 +99,7 @@ fn main() -> anyhow::Result<()> {
         Part::Load(args) => one_thread()?.block_on(load::load(args)),
         Part::Large(args) => one_thread()?.block_on(large::send(args)),
         Part::Hold(args) => one_thread()?.block_on(hold::hold(args)),
-        Part::Mint => mint::mint(),
+        Part::Mint(args) => mint::mint(&args, &one_thread()?),
         Part::Render(args) => configurations::render(&args),
         Part::Diff(args) => diff::run(&args),
         Part::Generate(args) => generate::run(&args),

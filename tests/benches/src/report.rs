@@ -79,26 +79,6 @@ impl Report {
         }
     }
 
-    /// Adds the certificates per second.
-    pub fn minting(&mut self, minted: &[(&'static str, f64)]) {
-        let rows = minted
-            .iter()
-            .map(|(name, rate)| vec![(*name).to_owned(), thousands(*rate)]);
-        let rates: Vec<String> = minted
-            .iter()
-            .map(|(name, rate)| format!("{} for {name}", thousands(*rate)))
-            .collect();
-        self.add(Table {
-            title: "Client certificates".to_owned(),
-            summary: format!(
-                "Certificates per second of CPU time, by the algorithm of the CA: {}.",
-                rates.join(", ")
-            ),
-            head: vec!["CA", "certificates per CPU second"],
-            rows: rows.collect(),
-        });
-    }
-
     /// Adds the times from confirmation to reset.
     pub fn confirmed(&mut self, confirmed: &Confirmed) {
         let [p50, worst] = [confirmed.p50, confirmed.worst].map(milliseconds);

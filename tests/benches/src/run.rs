@@ -145,7 +145,7 @@ async fn measure(
                 report.add(table);
             }
         }
-        Subject::Minting => report.minting(&mint::measure(ground).await?),
+        Subject::Minting => report.add(mint::measure(ground).await?),
         Subject::Rendering => {
             for table in configurations::tables(&configurations::measure(ground).await?) {
                 report.add(table);

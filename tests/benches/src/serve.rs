@@ -133,7 +133,7 @@ fn certificate(folder: &Path) -> Result<SingleCertAndKey> {
     };
     let leaf = CertificateDer::from_pem_slice(&read("tls.crt")?)?;
     let key = PrivateKeyDer::from_pem_slice(&read("tls.key")?)?;
-    let provider = ichor_certs::crypto_provider();
+    let provider = ichor_certs::webhook_provider();
     let pair = CertifiedKey::from_der(vec![leaf], key, &provider)?;
     Ok(SingleCertAndKey::from(pair))
 }

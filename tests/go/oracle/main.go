@@ -33,6 +33,8 @@ var commands = map[string]command{
 	"validate-all":      validateConfigs,
 	"check-client-cert": checkClientCert,
 	"dial":              dial,
+	"serve":             serve,
+	"client-speed":      clientSpeed,
 	"schema":            schema,
 	"kubelet-schema":    kubeletSchema,
 	"write-facts":       writeFacts,
@@ -53,6 +55,8 @@ const usage = `usage: oracle COMMAND [flags]; "oracle COMMAND -h" lists the flag
   validate-all       the same for several configurations (a JSON list on stdin)
   check-client-cert  checks a client certificate like a Talos node
   dial               one call to a node through Talos's own client
+  serve              answers the call Version with the TLS settings of a node, until stdin ends
+  client-speed       how often Talos's own client mints a certificate, and dials a node, per second of CPU time
   schema             the fields of all documents and how they merge, as data for Ichor's own patcher
   kubelet-schema     the fields of the kubelet's configuration, from the type of Kubernetes
   write-facts        writes both of these, the samples and the releases of settings into a folder

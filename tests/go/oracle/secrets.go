@@ -2,6 +2,8 @@ package main
 
 import (
 	"context"
+	"crypto/elliptic"
+	stdx509 "crypto/x509"
 	"fmt"
 	"time"
 
@@ -18,7 +20,7 @@ const defaultContract = "v1.13"
 func genSecrets(_ context.Context, args []string) (any, error) {
 	set := newFlags("gen-secrets")
 	contract := set.String("contract", defaultContract, "version contract: the Talos release the bundle is for")
-	algorithm := set.String("os-ca", "ed25519", "key of the Talos API CA: ed25519 (the default of Talos), ecdsa or rsa")
+	algorithm := set.String("os-ca", "ed25519", "key of the Talos API CA: ed25519, ecdsa (P-256), p384, rsa, or ml-dsa-44, -65 or -87")
 	at := set.String("at", "", "time of creation (RFC 3339), for CAs that are expired or not valid yet")
 	out := set.String("out", "", "write the bundle to this file instead")
 
@@ -68,10 +70,18 @@ func replaceOSCA(bundle *secrets.Bundle, algorithm string) error {
 		return nil
 	case "ecdsa":
 		kind = x509.ECDSA(true)
+	case "p384":
+		kind = x509.ECDSACurve(elliptic.P384())
+	case "ml-dsa-44":
+		kind = x509.SignatureAlgorithm(stdx509.MLDSA44)
+	case "ml-dsa-65":
+		kind = x509.SignatureAlgorithm(stdx509.MLDSA65)
+	case "ml-dsa-87":
+		kind = x509.SignatureAlgorithm(stdx509.MLDSA87)
 	case "rsa":
 		kind = x509.RSA(true)
 	default:
-		return usagef("--os-ca is ed25519, ecdsa or rsa, not %q", algorithm)
+		return usagef("--os-ca has no algorithm %q", algorithm)
 	}
 
 	now := bundle.Clock.Now()

@@ -36,6 +36,8 @@ pub struct ExistingMachine {
     pub image: ImageSpec,
     /// Changes the specification of its node before it starts.
     pub adjust: fn(&mut NodeSpec),
+    /// The key of its Talos CA, if that is not the default of its Talos.
+    pub os_ca: Option<Algorithm>,
 }
 
 impl ExistingMachine {
@@ -54,6 +56,7 @@ impl ExistingMachine {
             patches: std::iter::once(hostname).chain(patches).collect(),
             image: ImageSpec::default(),
             adjust: |_| {},
+            os_ca: None,
         }
     }
 }
@@ -200,7 +203,9 @@ impl ExistingCluster {
         }
         let (now, folder) = (time::OffsetDateTime::now_utc(), TempDir::new()?);
         let (since, until) = (now - time::Duration::DAY, now + time::Duration::days(3650));
-        let algorithm = if machines.iter().all(|it| it.talos.starts_with("v1.15")) {
+        let algorithm = if let Some(chosen) = machines.iter().find_map(|it| it.os_ca) {
+            chosen
+        } else if machines.iter().all(|it| it.talos.starts_with("v1.15")) {
             Algorithm::P384
         } else {
             Algorithm::Ed25519

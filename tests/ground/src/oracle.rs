@@ -5,7 +5,9 @@ use anyhow::{Context, Result, bail};
 use serde_json::Value;
 use std::net::IpAddr;
 use std::path::Path;
-use tokio::process::Command;
+use std::process::Stdio;
+use tokio::net::TcpStream;
+use tokio::process::{Child, Command};
 
 /// Runs the oracle. Returns whether it succeeded, and the JSON document that it prints.
 pub async fn run(args: &[&str]) -> Result<(bool, Value)> {
@@ -22,6 +24,33 @@ pub async fn run(args: &[&str]) -> Result<(bool, Value)> {
         )
     })?;
     Ok((output.status.success(), reply))
+}
+
+/// The values of `--os-ca` for all kinds of CAs that Talos can write.
+pub const CA_KINDS: [&str; 7] = [
+    "ed25519",
+    "ecdsa",
+    "p384",
+    "rsa",
+    "ml-dsa-44",
+    "ml-dsa-65",
+    "ml-dsa-87",
+];
+
+/// Starts a server with the TLS settings of a node, and waits until it listens. It ends with the result.
+pub async fn serve(secrets: &Path, address: IpAddr, flags: &[&str]) -> Result<Child> {
+    let server = Command::new(paths::oracle()?)
+        .args(["serve", "--secrets", text(secrets)?, "--address"])
+        .arg(address.to_string())
+        .args(flags)
+        .stdin(Stdio::piped())
+        .kill_on_drop(true)
+        .spawn()?;
+    crate::eventually("the oracle's server", async || {
+        Ok(Some(TcpStream::connect((address, 50000)).await?))
+    })
+    .await?;
+    Ok(server)
 }
 
 /// Applies a configuration to a node in maintenance mode, as `talosctl apply-config --insecure` does.

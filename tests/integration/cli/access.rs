@@ -79,6 +79,8 @@ fn request_name(output: &CommandOutput) -> Result<String> {
 async fn cluster(name: &str) -> Result<GroundCluster> {
     let setup = ClusterSetup {
         orphans: 0,
+        // It has the largest certificates.
+        os_ca: ichor_simulator::pki::Algorithm::MlDsa87,
         ..ClusterSetup::new(name)
     };
     world().await?.cluster(&setup).await

@@ -117,6 +117,37 @@ fn text(path: &Path) -> Result<&str> {
     path.to_str().context("a path that is UTF-8")
 }
 
+#[tokio::test]
+async fn a_new_cluster_with_pqc_needs_talos_1_15_and_talos_accepts_its_keys() -> Result<()> {
+    let pia = administrator("pia").await?;
+    for (flag, code, words) in [
+        ("--talos-version=v1.14.9", 1, "needs Talos v1.15"),
+        ("--bundle=secrets.yaml", 2, "cannot be used with"),
+    ] {
+        let refused = create(&pia, "quantum", &["--with-pqc", flag], "").await?;
+        check_output(&refused, code, &[words])?;
+    }
+    check_output(&create(&pia, "quantum", &["--with-pqc"], "").await?, 0, &[])?;
+    let file = tempfile::NamedTempFile::new()?;
+    std::fs::write(file.path(), bundle("quantum").await?)?;
+    let talosconfig = [
+        "gen-talosconfig",
+        "--cluster=quantum",
+        "--secrets",
+        text(file.path())?,
+    ];
+    let (made, report) = oracle::run(&talosconfig).await?;
+    ensure!(made, "{report}");
+    ichor_ground::eventually("the status", async || {
+        let cluster = object("taloscluster", "quantum")
+            .await?
+            .context("the cluster")?;
+        ensure!(cluster["spec"]["versionContract"] == "v1.15");
+        Ok((cluster["status"]["postQuantumCA"] == true).then_some(()))
+    })
+    .await
+}
+
 /// [let-talos-judge]: Talos's own library reads the new bundle, and accepts the configurations that it makes from it.
 #[tokio::test]
 async fn a_new_cluster_has_secrets_that_talos_accepts() -> Result<()> {

@@ -56,6 +56,7 @@ async fn a_sick_machine_is_read_with_the_rights_of_each_person() -> Result<()> {
     let setup = ClusterSetup {
         workers: 1,
         orphans: 0,
+        os_ca: ichor_simulator::pki::Algorithm::MlDsa65,
         ..ClusterSetup::new("sick")
     };
     let cluster = world().await?.cluster(&setup).await?;

@@ -4,7 +4,8 @@ use crate::cli::terminal::{check_output, kubectl, plugins};
 use crate::common::{alice, world};
 use anyhow::{Result, ensure};
 use ichor_ground::controller::NAMESPACE;
-use ichor_ground::{ClusterSetup, eventually};
+use ichor_ground::{ClusterSetup, Request, eventually};
+use ichor_simulator::pki::Algorithm;
 
 /// `kubectl create machinereclaim` only creates the request, and prints the same as `kubectl create`.
 #[tokio::test]
@@ -153,5 +154,34 @@ async fn kubectl_ichor_runs_ichor() -> Result<()> {
     let output = kubectl(&alice, &path, &args, orphan.uuid()).await?;
     check_output(&output, 0, &["done", "added to discovery of kubectl"])?;
     ensure!(cluster.resets() == 1);
+    Ok(())
+}
+
+#[tokio::test]
+async fn kubectl_create_machinereclaim_wipes_an_orphan_of_a_cluster_with_an_ml_dsa_ca() -> Result<()>
+{
+    let (world, alice) = (world().await?, alice().await?);
+    let setup = ClusterSetup {
+        os_ca: Algorithm::MlDsa87,
+        ..ClusterSetup::new("lattice")
+    };
+    let cluster = world.cluster(&setup).await?;
+    let orphan = cluster.node("orphan-1")?;
+    let address = orphan.address().to_string();
+    let create = [
+        "create",
+        "machinereclaim",
+        &address,
+        "--cluster=lattice",
+        "--name=lattice",
+    ];
+    check_output(
+        &kubectl(&alice, &plugins(&alice)?, &create, "").await?,
+        0,
+        &["created"],
+    )?;
+    let request = Request::named(&alice, "lattice");
+    request.confirm_and_finish(orphan.uuid()).await?;
+    ensure!(orphan.in_maintenance() && cluster.resets() == 1);
     Ok(())
 }

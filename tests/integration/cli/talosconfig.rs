@@ -117,6 +117,7 @@ async fn a_talosconfig_secret_is_deleted_when_the_request_ends() -> Result<()> {
     let setup = ClusterSetup {
         workers: 1,
         orphans: 2,
+        os_ca: ichor_simulator::pki::Algorithm::MlDsa87,
         ..ClusterSetup::new("key")
     };
     let cluster = world().await?.cluster(&setup).await?;

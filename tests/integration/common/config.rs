@@ -22,6 +22,7 @@ pub fn has_only_ca(config: &str, bundle: &str, ca: ClusterCa) -> Result<bool> {
     let part = match ca {
         ClusterCa::Talos => Part::TalosApi,
         ClusterCa::Kubernetes => Part::Kubernetes,
+        ClusterCa::Etcd => Part::Etcd,
     };
     let pair = CaPair::read(bundle.as_bytes(), part)?;
     let trust = Config::parse(config)?.trust(ca).context("no CA")?;

@@ -5,8 +5,8 @@
 //! first configuration and one reboot on a boot, one Bootstrap in an attempt, and one request of each kind for a machine in an attempt of an
 //! operation. If one of them was lost, a condition says what a person can do, and this must work.
 //!
-//! `make test-more` runs a sample, which includes a point at a call or a record of each scenario except `CancelledReboot`. `make crash` runs
-//! all points. Variables:
+//! `make test-more` runs a sample, which includes a point at a call or a record of each scenario except `CancelledReboot` and `EtcdCa`.
+//! `make crash` runs all points. Variables:
 //!
 //! - `ICHOR_CRASH_SCENARIOS` selects the scenarios whose name contains it, such as `Upgrade`. Separate several texts with `|`.
 //! - `ICHOR_CRASH_POINTS` is `all`, `calls` for the calls that change a machine and their records, or such texts for the descriptions of points.
@@ -142,9 +142,9 @@ async fn work_that_is_interrupted_at_any_point_sends_each_call_at_most_once() ->
 /// Returns the scenarios that `ICHOR_CRASH_SCENARIOS` selects, by default all.
 fn scenarios(is_sample: bool) -> Result<Vec<Scenario>> {
     let mut all = SCENARIOS.to_vec();
-    // Each of its runs needs three stages and two boots, which is too slow for the sample.
+    // Each of their runs needs two boots or six restarts, which is too slow for the sample.
     if !is_sample {
-        all.push(Scenario::CancelledReboot);
+        all.extend([Scenario::CancelledReboot, Scenario::EtcdCa]);
     }
     for (scenario, _) in calls::recorded() {
         if !all.contains(&scenario) {
@@ -356,6 +356,7 @@ async fn prepare(planes: &Planes, scenario: Scenario, is_withheld: bool) -> Resu
         Scenario::Operation(kind) => Box::new(operation(kind).await?),
         Scenario::OlderUpgrade => Box::new(operation(OperationKind::TalosUpgrade).await?),
         Scenario::Deadline => Box::new(operation(OperationKind::Shutdown).await?),
+        Scenario::EtcdCa => Box::new(operation(OperationKind::CaRotation).await?),
         Scenario::SilentMember => Box::new(operation(OperationKind::Remove).await?),
     })
 }

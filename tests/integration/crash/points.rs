@@ -11,7 +11,7 @@ use sha2::{Digest as _, Sha256};
 use std::fmt;
 
 /// On average, the sample contains one of this many points.
-const SAMPLE: u32 = 101;
+const SAMPLE: u32 = 307;
 
 /// The field in which an operation asks for the pending change of a machine.
 const DELIVERY_REQUEST: &str = "deliveryRequest";
@@ -49,6 +49,8 @@ pub enum Scenario {
     SilentMember,
     /// It shuts a cluster down with a deadline, while one worker installs an upgrade, and another one hangs and has a Pod whose budget is closed.
     Deadline,
+    /// It rotates the CA of etcd on three control planes.
+    EtcdCa,
 }
 
 /// Where the process is interrupted.
@@ -127,7 +129,7 @@ impl Point {
             | Scenario::Reboot
             | Scenario::Operation(OperationKind::Remove) => (&[], &[KillAfter]),
             Scenario::Drift => (&[], &[StopBefore]),
-            Scenario::CancelledReboot => (&[], &[]),
+            Scenario::CancelledReboot | Scenario::EtcdCa => (&[], &[]),
             Scenario::Try => (&[KillAfter], &[KillAfter]),
             Scenario::Operation(OperationKind::Reboot) => (&[StopBefore], &[]),
             Scenario::Operation(_)
@@ -239,14 +241,24 @@ pub fn describe(write: &Seen) -> String {
     let tries = status["networkTry"].is_object().then_some("networkTry");
     let installs = status["installation"].is_object().then_some("installation");
     let staged = status["staged"]["state"].as_str();
-    let state = progress.next().or(tries).or(installs).or(staged);
+    let rotation = &status["rotatedCAs"]["etcd"];
+    let pass = rotation
+        .is_object()
+        .then(|| rotation["pass"].as_str().unwrap_or("rotated"));
+    let state = pass.or(progress.next()).or(tries).or(installs).or(staged);
     let state = state.or(asks.then_some(DELIVERY_REQUEST));
     let state = state.or_else(|| ready?["reason"].as_str());
     let state = state.or_else(|| recorded?["recordedRequest"].as_str());
     let state = state.map(|state| format!(" ({state})"));
     let is_operation = write.path.contains("talosoperations");
     let place = status["stage"].as_str().filter(|_| is_operation);
-    let place = place.map(|name| format!(" at {name}"));
+    // Each control plane has its own record in each pass for the CA of etcd.
+    let place = place.map(
+        |name| match recorded.filter(|_| name.starts_with("etcd-")) {
+            Some(machine) => format!(" at {name}, batch {}", machine["batch"]),
+            None => format!(" at {name}"),
+        },
+    );
     [Some(write.label()), place, state]
         .into_iter()
         .flatten()
@@ -305,6 +317,10 @@ pub fn of(
             [delivery()?, others].concat()
         }
         Scenario::Deadline => vec![first("(ShutDown)", 0)?],
+        Scenario::EtcdCa => {
+            let passes = ["(Accept)", "(Issue)", "(Drop)", "(rotated)"].into_iter();
+            passes.map(|pass| first(pass, 0)).collect::<Result<_>>()?
+        }
         Scenario::Try => vec![first("(networkTry)", 0)?],
         Scenario::Operation(kind) => match kind {
             OperationKind::Reboot => vec![first("PATCH talosoperations", 0)?],
@@ -344,6 +360,7 @@ pub fn of(
             | Scenario::SilentMember
             | Scenario::Deadline
             | Scenario::CancelledReboot
+            | Scenario::EtcdCa
     );
     let calls = calls.flat_map(|(node, methods)| {
         let numbered = methods.iter().enumerate();

@@ -29,7 +29,9 @@ pub struct Target {
     pub machines: Vec<(NodeHandle, String)>,
     /// The spec of the operation.
     pub spec: Value,
-    /// The Talos CA that a rotation introduces.
+    /// The CA that a rotation replaces.
+    rotated: ClusterCa,
+    /// The bundle with the new one.
     new_ca: Bundle,
     /// The worker that answers no call, and runs until the battery is empty.
     pub hanging: Option<NodeHandle>,
@@ -50,9 +52,17 @@ impl Target {
             _ => plane,
         };
         let cluster = GroundCluster::start(plane, kubernetes, &setup).await?;
+        let rotated = if scenario == Scenario::EtcdCa {
+            for node in cluster.fleet.nodes() {
+                move_etcd_ca_to_document(node, &cluster.bundle)?;
+            }
+            ClusterCa::Etcd
+        } else {
+            ClusterCa::Talos
+        };
         cluster.settled().await?;
         let mut machines = cluster.fleet.nodes();
-        if kind != OperationKind::Shutdown {
+        if kind != OperationKind::Shutdown && rotated != ClusterCa::Etcd {
             // The last machine is the worker, if there is one.
             machines = &machines[machines.len() - 1..];
         }
@@ -61,6 +71,7 @@ impl Target {
             kind,
             machines: machines.collect(),
             spec: json!({"clusterRef": {"name": name}, "kind": kind}),
+            rotated,
             new_ca: Bundle::with_os_ca(setup.os_ca)?,
             hanging: None,
             cluster,
@@ -135,7 +146,10 @@ impl Target {
                 let secret = secret(&format!("{name}-new"), &self.new_ca.yaml()?);
                 apply(self.cluster.kubectl(), &secret).await?;
                 let reference = json!({"name": secret["metadata"]["name"]});
-                ("caRotation", json!({"secretRef": reference, "talos": true}))
+                (
+                    "caRotation",
+                    json!({"secretRef": reference, self.rotated.field(): true}),
+                )
             }
             OperationKind::EtcdRestore => {
                 let snapshot = self.back_up(planes).await?;
@@ -204,8 +218,12 @@ impl Target {
         }
     }
 
-    /// Whether the machines are as the operation leaves them.
+    /// Whether the machines are as the operation leaves them. Fails if a rotation has cost the quorum.
     pub fn is_carried_out(&self) -> Result<bool> {
+        if self.rotated == ClusterCa::Etcd {
+            let outages = self.cluster.fleet.etcd_outages(&self.cluster.name)?;
+            ensure!(outages == 0, "etcd has lost its quorum");
+        }
         for (node, boot) in &self.machines {
             let has_rebooted = node.is_on() && node.boot_id() != *boot;
             let config = node.config().unwrap_or_default();
@@ -221,7 +239,7 @@ impl Target {
                 OperationKind::KubernetesUpgrade => runs_kubernetes(&config, KUBERNETES),
                 OperationKind::CaRotation => {
                     let bundle = self.new_ca.yaml()?;
-                    has_only_ca(&config, &bundle, ClusterCa::Talos)?
+                    has_only_ca(&config, &bundle, self.rotated)?
                 }
                 OperationKind::EtcdRestore => has_rebooted && node.etcd_member_id().is_some(),
                 OperationKind::EtcdDefragment => {
@@ -238,6 +256,16 @@ impl Target {
         }
         Ok(true)
     }
+}
+
+/// Gives a control plane the `EtcdCAConfig` that the configuration of the simulator lacks.
+fn move_etcd_ca_to_document(node: &NodeHandle, bundle: &Bundle) -> Result<()> {
+    let mut main: Value = serde_saphyr::from_str(&node.config().context("no configuration")?)?;
+    let cluster = main["cluster"].as_object_mut().context("no cluster")?;
+    cluster.remove("etcd");
+    let ca = bundle.etcd_ca()?;
+    let document = json!({"apiVersion": "v1alpha1", "kind": "EtcdCAConfig", "issuingCA": {"cert": ca.certificate, "key": ca.key}});
+    node.edit_config(&format!("{main}\n---\n{document}\n"))
 }
 
 fn setup(scenario: Scenario, kind: OperationKind, name: &str) -> Result<ClusterSetup> {
@@ -264,6 +292,11 @@ fn setup(scenario: Scenario, kind: OperationKind, name: &str) -> Result<ClusterS
     }
     if scenario == Scenario::Deadline {
         setup.workers = 2;
+    }
+    if scenario == Scenario::EtcdCa {
+        setup.control_planes = 3;
+        // Two restarts would overlap if the second did not wait for the first.
+        setup.timings.etcd = 2000;
     }
     if scenario == Scenario::OlderUpgrade {
         setup.kubernetes = "v1.35.0";

@@ -310,7 +310,7 @@ impl Cluster {
         let bundle = String::from_utf8(STANDARD.decode(bundle.context("no new CAs")?)?)?;
         for node in self.site.fleet.nodes() {
             let config = node.config().unwrap_or_default();
-            for ca in ClusterCa::ALL {
+            for ca in [ClusterCa::Talos, ClusterCa::Kubernetes] {
                 ensure!(has_only_ca(&config, &bundle, ca)?, "{}: {ca}", node.name());
             }
         }

@@ -21,6 +21,8 @@ pub struct Member {
     pub learner: bool,
     /// Whether its process runs.
     pub running: bool,
+    /// How often its process has started.
+    pub starts: u32,
 }
 
 /// The reason why a member cannot be removed. `Display` returns etcd's message.
@@ -47,6 +49,8 @@ pub struct Etcd {
     pub awaits_kubernetes: bool,
     /// The IDs of the members that were defragmented.
     pub defragmented: std::collections::BTreeSet<u64>,
+    /// How often it has lost its quorum.
+    pub outages: u32,
     members: Vec<Member>,
     leader: Option<u64>,
     last_leader: Option<u64>,
@@ -115,6 +119,7 @@ impl Etcd {
             address,
             learner,
             running: false,
+            starts: 0,
         });
         self.index += 1;
         Some(id)
@@ -135,6 +140,7 @@ impl Etcd {
         if let Some(member) = self.find(id) {
             hostname.clone_into(&mut member.hostname);
             member.running = true;
+            member.starts += 1;
         }
         self.elect();
     }
@@ -228,7 +234,7 @@ impl Etcd {
             .collect();
         let quorum = running.len() > self.voters().count() / 2;
         if !quorum {
-            self.leader = None;
+            self.outages += u32::from(self.leader.take().is_some());
             self.lost.get_or_insert_with(Instant::now);
             return;
         }

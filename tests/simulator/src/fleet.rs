@@ -339,6 +339,14 @@ impl Fleet {
             .map_or_default(|etcd| etcd.members().to_vec()))
     }
 
+    /// Returns how often the etcd of a cluster has lost its quorum.
+    pub fn etcd_outages(&self, cluster: &str) -> Result<u32> {
+        let id = self.secrets(cluster)?.cluster_id();
+        Ok(lock(&self.shared.etcd)
+            .get(id)
+            .map_or(0, |etcd| etcd.outages))
+    }
+
     /// Sets the source of a cluster's snapshots, which also receives its recoveries.
     pub fn set_etcd_data(&self, cluster: &str, data: impl EtcdData + 'static) -> Result<()> {
         let id = self.secrets(cluster)?.cluster_id().to_owned();

@@ -46,7 +46,7 @@ impl ClientAuthorities {
         {
             return Ok(false);
         }
-        let provider = Arc::new(ichor_certs::crypto_provider());
+        let provider = Arc::new(ichor_certs::webhook_provider());
         let roots = Arc::new(roots(authorities.clone())?);
         let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider).build()?;
         let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
@@ -149,7 +149,7 @@ impl ClientCertVerifier for ClientAuthorities {
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        let provider = ichor_certs::crypto_provider();
+        let provider = ichor_certs::webhook_provider();
         provider
             .signature_verification_algorithms
             .supported_schemes()

@@ -13,7 +13,7 @@ pub fn server_config(
     certificates: Arc<dyn ResolvesServerCert>,
     client_ca: Option<Arc<ClientAuthorities>>,
 ) -> Result<Arc<ServerConfig>, TlsError> {
-    let provider = Arc::new(ichor_certs::crypto_provider());
+    let provider = Arc::new(ichor_certs::webhook_provider());
     let builder = ServerConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&rustls::version::TLS13])?;
     let builder = match client_ca {

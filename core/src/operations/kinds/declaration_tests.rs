@@ -33,7 +33,8 @@ fn the_identifiers_of_steps_are_those_that_releases_have_stored() {
         waiting for Kubernetes, joining the restored etcd, restarting the kubelet, restarting the pod network, starting Helm, running Helm, \
         waiting for Cilium, defragmenting etcd, checking the alarms of etcd, checking the new CAs, finishing the rotation, \
         accepting the new Talos CA, issuing from the new Talos CA, dropping the old Talos CA, accepting the new Kubernetes CA, \
-        issuing from the new Kubernetes CA, dropping the old Kubernetes CA, waiting for Pods";
+        issuing from the new Kubernetes CA, dropping the old Kubernetes CA, waiting for Pods, \
+        accepting the new etcd CA, issuing from the new etcd CA, dropping the old etcd CA";
     let mut stored: BTreeSet<_> = stored.split(", ").collect();
     stored.insert("restarting kube-proxy, the pod network and CoreDNS");
     let steps = requests()

@@ -247,6 +247,10 @@ fn quorum_warning(steps: &[Step], terms: &Terms) -> Option<&'static str> {
         Some(
             "the cluster has fewer than three control planes, so Ichor removes a member of etcd only with --force",
         )
+    } else if matches!(steps, [Step::Pass(pass)] if pass.ca == ichor_crds::ClusterCa::Etcd) {
+        Some(
+            "the cluster has fewer than three control planes, so etcd has no quorum, and the Kubernetes API is down, while one restarts etcd. Each does that twice",
+        )
     } else {
         None
     }

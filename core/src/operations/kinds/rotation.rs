@@ -7,7 +7,8 @@ use super::declaration::{Class, Holds, Kind, SnapshotTime, Start, Verb};
 use super::{Cluster, Planner, rollout};
 use crate::MachineExt as _;
 use crate::operations::steps::{CheckCas, FinishRotation, Pass, RestartPods, Step};
-use ichor_crds::ClusterCa::{Kubernetes, Talos};
+use crate::talos::membership::has_joined;
+use ichor_crds::ClusterCa::{Etcd, Kubernetes, Talos};
 use ichor_crds::RotationPass::{Accept, Drop, Issue};
 use ichor_crds::{
     CaRotation, ClusterCa, MachineOperationPhase, MachineOperationStatus, RotationPass,
@@ -29,6 +30,7 @@ pub(super) fn kind(block: &CaRotation) -> Kind<'_> {
         destructive_stages: match first {
             Talos => const { &[stage_name(Work::Pass(Talos, Accept))] },
             Kubernetes => const { &[stage_name(Work::Pass(Kubernetes, Accept))] },
+            Etcd => const { &[stage_name(Work::Pass(Etcd, Accept))] },
         },
         start: Start::AtOnce,
         passed_by: &[Class::Direct, Class::Rollout, Class::Restore],
@@ -92,6 +94,9 @@ const fn stage_name(work: Work) -> &'static str {
         Work::Pass(Kubernetes, Accept) => "kubernetes-accept",
         Work::Pass(Kubernetes, Issue) => "kubernetes-issue",
         Work::Pass(Kubernetes, Drop) => "kubernetes-drop",
+        Work::Pass(Etcd, Accept) => "etcd-accept",
+        Work::Pass(Etcd, Issue) => "etcd-issue",
+        Work::Pass(Etcd, Drop) => "etcd-drop",
         Work::RestartPods => "pods",
         Work::Finish => "finish",
     }
@@ -130,8 +135,21 @@ impl Planner for Stage<'_> {
     }
 
     fn batches<'a>(&self, cluster: &Cluster<'a>) -> Vec<Vec<&'a TalosMachine>> {
-        let Work::Pass(ca, pass) = self.work else {
-            return rollout::one_control_plane(cluster);
+        let (ca, pass) = match self.work {
+            Work::Pass(ca, pass) => (ca, pass),
+            // A pass cannot be taken back, so each member of etcd must first show that it can get it.
+            Work::Check if self.block.etcd == Some(true) => {
+                let is_member =
+                    |machine: &TalosMachine| machine.is_control_plane() && has_joined(machine);
+                let members = rollout::batches(cluster, None, is_member);
+                if members.is_empty() {
+                    return rollout::one_control_plane(cluster);
+                }
+                return members;
+            }
+            Work::Check | Work::RestartPods | Work::Finish => {
+                return rollout::one_control_plane(cluster);
+            }
         };
         let size = if ca == Talos {
             Some(PARALLEL_TALOS_WORKERS)
@@ -144,7 +162,7 @@ impl Planner for Stage<'_> {
         // accept. Dropping the old Kubernetes CA is the exception. A kubelet keeps its certificate
         // from that CA until its worker drops the CA, and the API servers must accept it until
         // then.
-        if self.is_for_control_planes_only {
+        if self.is_for_control_planes_only || ca == Etcd {
             control_planes
         } else if (ca, pass) == (Kubernetes, Drop) {
             [workers, control_planes].concat()
@@ -173,6 +191,7 @@ impl Planner for Stage<'_> {
             Kubernetes => {
                 "The Kubernetes CA is rotated; get a new kubeconfig with ichor kubeconfig, and restart your Pods that use the Kubernetes API."
             }
+            Etcd => "The etcd CA is rotated; replace the certificates of your own clients of etcd.",
         };
         let sentences: Vec<_> = self.block.cas().map(describe).collect();
         let secret = &self.block.secret_ref.name;

@@ -383,3 +383,22 @@ fn a_rotation_takes_the_control_planes_first_except_when_kubelets_lose_their_cer
         ]
     );
 }
+
+#[test]
+fn the_ca_of_etcd_reaches_one_control_plane_at_a_time_and_few_of_them_have_an_outage() {
+    let block = json!({"secretRef": {"name": "new"}, "etcd": true});
+    let spec = spec(json!({"kind": "caRotation", "caRotation": block}));
+    for (names, passes, has_outage) in [
+        ("cp-1 worker-1", 3, true),
+        ("cp-1 cp-2", 6, true),
+        ("cp-1 cp-2 cp-3 worker-1", 9, false),
+    ] {
+        let machines = machines(names);
+        let plan = Procedure::of(&spec, &CLUSTER, &machines, None).expect("a plan");
+        let batches = plan.batches.iter();
+        let sending = batches.filter(|batch| matches!(batch.steps[..], [Step::Pass(_)]));
+        let sizes: Vec<_> = sending.map(|batch| batch.machines.len()).collect();
+        assert_eq!(sizes, vec![1; passes], "{names}");
+        assert_eq!(plan.etcd.is_some(), has_outage, "{names}");
+    }
+}

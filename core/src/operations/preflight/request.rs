@@ -26,7 +26,7 @@ pub(super) fn downgrade(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
     }
     let request = Downgrade {
         version: &block.version,
-        cluster: &facts.cluster.spec,
+        cluster: facts.cluster,
         machines: &Vec::from_iter(facts.machines),
     };
     let selected: Vec<&TalosMachine> = facts

@@ -1,9 +1,9 @@
-//! Rotates both CAs of two control planes and a worker.
+//! Rotates all CAs of two control planes and a worker.
 
 use super::killed::{Model, kill_at_every_write};
 use crate::config::configuration::Rendered;
 use crate::config::rotation::in_use;
-use crate::operations::steps::tests::{Fake, configuration, new_cas};
+use crate::operations::steps::tests::{Fake, configuration, members, new_cas};
 use crate::operations::steps::{Action, NetworkWorkloads, NewCas, Task, Workload, WorkloadKind};
 use crate::operations::tests::{at, machine, snapshot};
 use crate::talos::calls::Order;
@@ -27,7 +27,8 @@ struct Cluster {
 impl Cluster {
     fn trusts(&self, ca: ClusterCa) -> Vec<Trust> {
         let trust = |rendered: &Rendered| Config::parse(rendered.text()).ok()?.trust(ca);
-        self.configurations
+        let holders = if ca == ClusterCa::Etcd { 2 } else { 3 };
+        self.configurations[..holders]
             .iter()
             .map(|rendered| trust(rendered).expect("a CA"))
             .collect()
@@ -67,11 +68,13 @@ impl Model for Cluster {
             name: "flannel".to_owned(),
             is_restarted: self.restarted_at.is_some(),
             is_rolled_out: true,
+            manual_selector: None,
         };
         let mut fake = Fake {
             cas: Arc::clone(&self.cas),
             configuration: Some(self.configurations[machine].clone()),
             heartbeat: Some(at(self.now)),
+            etcd: Some(members(&[true, true])),
             pods: NetworkWorkloads {
                 outdated_namespaces: Vec::new(),
                 workloads: vec![flannel],
@@ -141,7 +144,8 @@ impl Model for Cluster {
 #[test]
 fn a_rotation_that_is_killed_at_any_write_locks_nobody_out() {
     let mut facts = snapshot(OperationKind::CaRotation);
-    let block = json!({"secretRef": {"name": "new-cas"}, "talos": true, "kubernetes": true});
+    let block =
+        json!({"secretRef": {"name": "new-cas"}, "talos": true, "kubernetes": true, "etcd": true});
     facts.operation.spec.ca_rotation = serde_json::from_value(block).expect("a block");
     facts.machines = vec![
         machine("0", "0", "controlplane"),

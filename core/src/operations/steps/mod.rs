@@ -48,9 +48,9 @@ pub(crate) use machine::delivery;
 pub(crate) use machine::{ADVICE_IF_MACHINE_STAYS_DOWN, ADVICE_IF_TALOS_HANGS, always_drains};
 pub(crate) use reader::Proof;
 pub use reader::{
-    AddressProbe, ClusterReader, Components, Connection, Contact, Credentials, EtcdData, EtcdHost,
-    Keychain, Kubelet, LastSnapshot, NetworkWorkloads, NewCa, NewCas, Reader, Report,
-    RestoreImpact, RestoreReader, SignsOfLife, Workload, WorkloadKind,
+    AddressProbe, ClusterReader, Components, Connection, Contact, Controllers, Credentials,
+    EtcdData, EtcdHost, Keychain, Kubelet, LastSnapshot, NetworkWorkloads, NewCa, NewCas, Reader,
+    Report, RestoreImpact, RestoreReader, SignsOfLife, Workload, WorkloadKind,
 };
 pub(crate) use restore::{CheckSnapshot, OWN_CLUSTER, UploadSnapshot, WipeEtcd};
 pub(crate) use rotation::{CheckCas, FinishRotation, Pass, RestartPods};

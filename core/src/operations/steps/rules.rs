@@ -220,20 +220,23 @@ impl<S: CallingStep, F: Proof> Rules<F> for Calling<'_, S> {
     }
 
     async fn decide(&self, task: &mut Task, reader: &dyn Reader<F>) -> Decision<F> {
-        if self.awaits_effect(task) {
-            let evidence = self.0.read_effect(task, reader).await?;
+        if !self.awaits_effect(task) {
+            let facts = self.0.read(task, reader).await?;
             task.now = reader.now();
-            // A machine that has booted but is not healthy yet normally stays cordoned. The runner
-            // uncordons it early only if no other Node can run Pods.
-            let may_take_pods = S::is_on_new_boot(&evidence) && task.entry.cordoned == Some(true);
-            let progress = self.0.judge(task, evidence)?;
-            if may_take_pods && matches!(progress.state, State::Watching) {
-                return Ok(Action::UncordonLast(Box::new(progress)));
+            // The time in which a call may be repeated can end during the read.
+            if !self.awaits_effect(task) {
+                return self.0.decide(task, facts);
             }
-            return Ok(progress.into());
         }
-        let facts = self.0.read(task, reader).await?;
+        let evidence = self.0.read_effect(task, reader).await?;
         task.now = reader.now();
-        self.0.decide(task, facts)
+        // A machine that has booted but is not healthy yet normally stays cordoned. The runner
+        // uncordons it early only if no other Node can run Pods.
+        let may_take_pods = S::is_on_new_boot(&evidence) && task.entry.cordoned == Some(true);
+        let progress = self.0.judge(task, evidence)?;
+        if may_take_pods && matches!(progress.state, State::Watching) {
+            return Ok(Action::UncordonLast(Box::new(progress)));
+        }
+        Ok(progress.into())
     }
 }

@@ -112,7 +112,7 @@ impl Inventory {
             }
             ORPHANS => return self.orphans_row(name, cluster),
             CA_EXPIRES => Step::ichor(
-                "A rotation renews the CAs talos and kubernetes, but no other",
+                "A rotation renews the CAs talos, kubernetes and etcd, but not that of the aggregator",
                 "cluster rotate-ca --help",
             ),
             ROTATION_UNFINISHED => {

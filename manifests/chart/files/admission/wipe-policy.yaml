@@ -33,7 +33,8 @@ spec:
       (oldObject.spec.?paused.orValue(false) && !object.spec.?paused.orValue(false))) &&
       !(oldObject.?status.?stage.orValue('') in {
       'etcdRestore': ['recover', 'join', 'kubelets', 'network'],
-      'caRotation': ['talos-issue', 'talos-drop', 'api-servers', 'pods', 'kubernetes-issue', 'kubernetes-drop', 'finish'] +
+      'caRotation': ['talos-issue', 'talos-drop', 'api-servers', 'pods', 'kubernetes-issue', 'kubernetes-drop', 'etcd-issue', 'etcd-drop', 'finish'] +
+      (oldObject.spec.?caRotation.?talos.orValue(false) || oldObject.spec.?caRotation.?kubernetes.orValue(false) ? ['etcd-accept'] : []) +
       (oldObject.spec.?caRotation.?talos.orValue(false) ? ['kubernetes-accept'] : [])}[?oldObject.spec.kind].orValue([])))
   variables:
   - name: doing # empty if nothing is wiped

@@ -148,7 +148,7 @@ spec:
             properties:
               ca:
                 description: CA certificate of the cluster's Talos API in PEM.
-                maxLength: 16384
+                maxLength: 32768
                 type: string
               certificate:
                 description: The signed certificate in PEM.

@@ -35,7 +35,7 @@ impl Folder {
 
     /// Reads the state and the keys. If the folder has no keys, creates them in memory, but only if
     /// no machine has been sent a configuration yet.
-    pub fn read(&self, talos_version: &str) -> Result<(State, Keys)> {
+    pub fn read(&self, talos_version: &str, with_pqc: bool) -> Result<(State, Keys)> {
         let bundle = self.bundle_path();
         let shown_path = bundle.display();
         let state = self.0.json::<State>(STATE_FILE)?;
@@ -51,9 +51,11 @@ impl Folder {
         );
         let text = match stored_bundle {
             Some(text) => text,
-            None => {
-                new_bundle(state.talos_version.as_deref().unwrap_or(talos_version))?.to_string()
-            }
+            None => new_bundle(
+                state.talos_version.as_deref().unwrap_or(talos_version),
+                with_pqc,
+            )?
+            .to_string(),
         };
         let unusable = || format!("{shown_path} cannot be used");
         let keys = Keys {
@@ -61,6 +63,11 @@ impl Folder {
             secrets: Secrets::parse(&text).with_context(unusable)?,
             text,
         };
+        ensure!(
+            keys.bundle.is_post_quantum() == with_pqc,
+            "{shown_path} has the keys of a run {} --with-pqc. Use the same flags again, or another --state-dir",
+            if with_pqc { "without" } else { "with" }
+        );
         Ok((state, keys))
     }
 

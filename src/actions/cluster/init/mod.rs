@@ -47,12 +47,15 @@ const DNS_LABEL_MAX: usize = 63;
 
 /// The cluster to create. The type does not implement `Debug`, because patches may contain
 /// passwords.
+#[allow(clippy::struct_excessive_bools, reason = "they are flags")]
 pub struct Request {
     /// The name and settings of the cluster. This object is only used to render the configurations.
     /// The TalosCluster that is stored later comes from the adoption.
     pub cluster: TalosCluster,
     /// Whether the user has chosen the cluster's version of Talos. Otherwise, the machines may raise it.
     pub has_talos_version: bool,
+    /// Whether the Talos CA has an ML-DSA key.
+    pub with_pqc: bool,
     /// The machines of the cluster. The first control plane bootstraps etcd.
     pub machines: Vec<MachineRequest>,
     /// The patches for the machine configurations.
@@ -110,7 +113,7 @@ impl Init {
         let errors = request.errors();
         ensure!(errors.is_empty(), "{}", errors.join("\n"));
         let folder = Folder::open(&request.folder)?;
-        let (state, keys) = folder.read(&request.cluster.spec.talos_version)?;
+        let (state, keys) = folder.read(&request.cluster.spec.talos_version, request.with_pqc)?;
         if !request.has_talos_version
             && let Some(version) = &state.talos_version
         {

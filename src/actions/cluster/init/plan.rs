@@ -11,6 +11,7 @@ use crate::actions::machine::approval::{Approval, ApprovalRequest, Installation}
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use futures::future::join_all;
 use ichor_core::MachineExt as _;
+use ichor_core::cluster::authorities::post_quantum_problem;
 use ichor_core::common::version::{Minor, too_old};
 use ichor_core::config::configuration::{self, Objects, Rendered};
 use ichor_core::config::fleet::Fleet;
@@ -110,7 +111,7 @@ impl Init {
             && let Some(version) = newer_talos(&Vec::from_iter(booted), spec)
         {
             version.clone_into(&mut spec.talos_version);
-            (_, self.keys) = self.folder.read(version)?;
+            (_, self.keys) = self.folder.read(version, self.request.with_pqc)?;
             self.state.talos_version = Some(version.to_owned());
         }
         Ok(())
@@ -219,6 +220,9 @@ impl Init {
     /// cluster's Kubernetes version.
     fn check_versions(&self, booted: &str) -> Result<()> {
         let spec = &self.request.cluster.spec;
+        if let Some(why) = post_quantum_problem(booted).filter(|_| self.request.with_pqc) {
+            bail!("it runs Talos {booted}, but {why}. Boot a newer image, or leave out --with-pqc");
+        }
         if let Some((release, contract)) = too_old(booted, spec) {
             bail!(
                 "it runs Talos {release}, which is older than {contract}. Boot a newer image, or add --talos-version {booted}"

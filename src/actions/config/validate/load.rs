@@ -18,9 +18,11 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 const ERRORS_MAX: usize = 8;
 
 /// The fields that name a Secret with keys or a patch.
-const SECRET_NAME_POINTERS: [&str; 6] = [
+const SECRET_NAME_POINTERS: [&str; 8] = [
     "/spec/secretRef/name",
     "/spec/secretsBundleRef/name",
+    "/status/rotatedCAs/etcd/previousSecret",
+    "/status/rotatedCAs/etcd/secret",
     "/status/rotatedCAs/kubernetes/previousSecret",
     "/status/rotatedCAs/kubernetes/secret",
     "/status/rotatedCAs/talos/previousSecret",

@@ -11,7 +11,7 @@ use crate::actions::config::read_keychain;
 use anyhow::{Context as _, Result, ensure};
 use futures::future::join_all;
 use ichor_certs::SecretsBundle;
-use ichor_certs::bundle::CaPair;
+use ichor_certs::bundle::{CaPair, Part};
 use ichor_certs::keys::certificates;
 use ichor_core::MachineExt as _;
 use ichor_core::backup::restored::{NEWER_CAS_KEY, NewerCas, newer_cas_secret};
@@ -112,6 +112,25 @@ pub(super) fn check_kubernetes_ca(
     Ok(None)
 }
 
+/// Fails if a control plane has another CA of etcd than the restore. A new control plane could not join
+/// it, and the restored Ichor would lack that CA.
+pub(super) fn check_etcd_ca(
+    saved: &Saved,
+    address: NodeAddress,
+    config: Option<&str>,
+) -> Result<()> {
+    let running = config.and_then(|text| Trust::read(text, ClusterCa::Etcd));
+    // A worker has no such CA, and a bundle without one configures no machine.
+    let (Some(running), Ok(own)) = (running, CaPair::read(&saved.text, Part::Etcd)) else {
+        return Ok(());
+    };
+    ensure!(
+        running.all().any(|certificate| own.is(certificate)),
+        "{address} has another etcd CA than the secrets of this restore, so nothing was wiped. {ROTATED_CA_ADVICE}"
+    );
+    Ok(())
+}
+
 /// Passes the current CAs to each Ichor in the restored cluster whose objects still have older CAs.
 /// The CAs are compared with those of the control plane `machine`, and stored in a Secret beside
 /// each outdated TalosCluster.
@@ -195,7 +214,10 @@ async fn build_newer_cas_secret(
     let mut current = restored.clone();
     let mut file = String::from("{}");
     for ca in ClusterCa::ALL {
-        let own = CaPair::read(&saved.text, part(ca))?;
+        // Ichor cannot have rotated to a CA that it cannot read.
+        let Ok(own) = CaPair::read(&saved.text, part(ca)) else {
+            continue;
+        };
         file = own.put_into(file.as_bytes(), None)?.to_string();
         if let Some(running_trust) = config.and_then(|text| Trust::read(text, ca))
             && let Ok(in_bundle) = keychain.in_bundle(ca)
@@ -225,6 +247,22 @@ async fn build_newer_cas_secret(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_control_plane_with_another_etcd_ca_stops_the_restore() -> Result<()> {
+        let golden = ichor_ground::paths::workspace().join("machineconfig/tests/golden");
+        let read = |file: &str| std::fs::read_to_string(golden.join(file));
+        let saved = Saved::of(None, Some(&read("v1.15/secrets.yaml")?), None)?;
+        for (file, fits) in [
+            ("v1.15/controlplane-default.yaml", true),
+            ("v1.14/controlplane-default.yaml", false),
+            ("v1.14/worker-default.yaml", true),
+        ] {
+            let checked = check_etcd_ca(&saved, "10.5.0.2".parse()?, Some(&read(file)?));
+            assert_eq!(checked.is_ok(), fits, "{file}");
+        }
+        Ok(())
+    }
 
     #[test]
     fn a_configuration_that_cannot_be_parsed_does_not_pass_the_check() -> Result<()> {

@@ -321,6 +321,9 @@ fn describe_ca_rotation(request: &CaRotation, cluster: &TalosCluster) -> String 
             "Every kubeconfig of the cluster STOPS WORKING. Kubelets and API servers restart three times. From the second pass, a Pod reaches \
              the Kubernetes API only after it has read the new CA: Ichor restarts kube-proxy, the pod network and CoreDNS, and you restart the others."
         }
+        ClusterCa::Etcd => {
+            "etcd and the API server restart twice, on one control plane at a time. Your own clients of etcd, such as Prometheus, need new certificates."
+        }
     });
     format!(
         "Ichor rotates {} of cluster {} in this order, without a reboot. It waits for no maintenance window. If the cluster has a backup, it takes a snapshot before and \

@@ -11,11 +11,12 @@ use ichor_core::cluster::etcd::Etcd;
 use ichor_core::config::configuration::Rendered;
 use ichor_core::config::install_settings::InstallSettings;
 use ichor_core::operations::steps::{
-    Components, Connection, Contact, Presence, Report, StepError, Task,
+    Components, Connection, Contact, Controllers, Presence, Report, StepError, Task,
 };
 use ichor_core::talos::calls::Cause;
 use ichor_core::talos::crash_loop::Exits;
 use ichor_crds::{BootImage, MachineRole, TalosCluster, TalosMachine};
+use ichor_machineconfig::Trust;
 use kube::ResourceExt as _;
 use serde_json::Value;
 
@@ -182,6 +183,15 @@ impl Connection<Fresh> for Visit<'_> {
     async fn components(&self) -> Result<Components, StepError> {
         self.within_deadline(self.machines.components(&self.cluster, &self.machine))
             .await
+    }
+
+    async fn uses_etcd_cas(&self, trust: &Trust) -> Result<bool, StepError> {
+        self.within_deadline(self.machine.uses_etcd_cas(trust))
+            .await
+    }
+
+    async fn controllers(&self) -> Result<Controllers, StepError> {
+        self.within_deadline(self.machine.controller_pods()).await
     }
 
     async fn configuration(&self) -> Result<Option<Rendered>, StepError> {

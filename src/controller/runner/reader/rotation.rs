@@ -76,13 +76,31 @@ impl<'a> Keys<'a> {
             let in_bundle = keychain
                 .in_bundle(ca)
                 .map_err(|defect| unusable(bundle, defect))?;
+            let wanted = keychain::wanted(ca, (&new, &secret), &in_bundle, cluster.rotated_cas());
+            let current = keychain.find(ca, &wanted.trusting_both_cas().previous);
             cas.push(NewCa {
+                is_post_quantum: new.kind().is_post_quantum(),
+                is_weaker: current.is_some_and(|current| new.kind().is_weaker_than(current.kind())),
                 ca,
                 certificate: new.certificate().to_owned(),
                 in_bundle: in_bundle.certificate().to_owned(),
             });
             new_pairs.push((ca, new));
         }
+        let has_begun = |(ca, new): &(ClusterCa, CaPair)| {
+            let last = cluster.rotated_cas().get(*ca);
+            last.is_some_and(|last| new.is(&last.certificate))
+        };
+        // Each machine's step comes here, and must not copy all other machines.
+        let machines = if new_pairs.iter().all(has_begun) {
+            Vec::new()
+        } else {
+            reader
+                .runner
+                .services
+                .machines
+                .approved(reader.runner.cluster)
+        };
         Ok(Self {
             reader,
             keychain,
@@ -90,6 +108,7 @@ impl<'a> Keys<'a> {
                 cluster,
                 secret,
                 cas,
+                machines,
             },
             new_pairs,
             deadline: Deadline::after(VISITS_TIMEOUT),

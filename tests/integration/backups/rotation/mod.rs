@@ -1,6 +1,7 @@
 //! Tests the rotation of CAs, and the restore of snapshots from before one.
 
 mod hand_written;
+mod newest;
 
 use super::Desk;
 use crate::cli::terminal::{check_output, one_line};
@@ -230,6 +231,7 @@ impl Home {
     /// Returns the CAs of each machine that is on.
     fn trust(&self, ca: ClusterCa) -> Result<Vec<Trust>> {
         let nodes = self.cluster.fleet.nodes().iter().filter(|it| it.is_on());
+        let nodes = nodes.filter(|it| ca != ClusterCa::Etcd || it.name().contains("cp"));
         let of = |node: &NodeHandle| {
             Config::parse(&node.config().unwrap_or_default())?
                 .trust(ca)
@@ -241,9 +243,10 @@ impl Home {
     /// Fails unless all machines have only the CAs of a bundle on the desk.
     fn have_only(&self, file: &str) -> Result<()> {
         let bundle = std::fs::read(self.desk.path(file))?;
-        for (ca, part) in ClusterCa::ALL
-            .into_iter()
-            .zip([Part::TalosApi, Part::Kubernetes])
+        for (ca, part) in
+            ClusterCa::ALL
+                .into_iter()
+                .zip([Part::TalosApi, Part::Kubernetes, Part::Etcd])
         {
             let pair = CaPair::read(&bundle, part)?;
             ensure!(
@@ -300,7 +303,7 @@ impl Home {
             .await?;
         let shown = [objects, self.world.controller.log(), output.to_owned()].concat();
         let bundle = std::fs::read_to_string(self.desk.path(file))?;
-        for part in [Part::TalosApi, Part::Kubernetes] {
+        for part in [Part::TalosApi, Part::Kubernetes, Part::Etcd] {
             let pair = CaPair::read(bundle.as_bytes(), part)?;
             let line = pair.key().lines().nth(1).context("a key")?;
             let encoded = base64::Engine::encode(&base64::prelude::BASE64_STANDARD, pair.key());
@@ -612,7 +615,8 @@ async fn the_controller_restores_a_snapshot_from_before_a_rotation() -> Result<(
     ];
     let world = World::start_with(ichor(), &flags).await?;
     let kubernetes = ControlPlane::start_unaudited(KubernetesCa::generate()?).await?;
-    let machines = [ExistingMachine::new("cp-1", "v1.13", "v1.13.9", &[])];
+    // On Talos 1.15, P-384 replaces the old default, and the rotation waits for the controller manager.
+    let machines = [ExistingMachine::new("cp-1", "v1.13", "v1.15.0", &[])];
     let timings = Timings {
         heartbeat: 1000,
         ..Timings::default()
@@ -650,6 +654,11 @@ async fn the_controller_restores_a_snapshot_from_before_a_rotation() -> Result<(
         .run(&["get", "configmap", "later", "--ignore-not-found"])
         .await?;
     ensure_eq!(later.trim(), "");
+    let bundle = std::fs::read(home.desk.path("new/secrets.yaml"))?;
+    ensure_eq!(
+        CaPair::read(&bundle, Part::Kubernetes)?.kind(),
+        KeyKind::P384
+    );
     home.converged(1).await?;
     home.have_only("new/secrets.yaml")
 }

@@ -351,7 +351,7 @@ fn rollouts() -> Vec<Case> {
         ),
         rule(
             "rotate-cas",
-            "set talos, kubernetes or both to true",
+            "set talos, kubernetes or etcd to true",
             json!({"caRotation": {"talos": false}}),
             json!({"caRotation": {"talos": null, "kubernetes": true}}),
         ),

@@ -1,6 +1,6 @@
 //! What Talos's controllers read of a configuration, and which of it they cannot use. Talos accepts all of these mistakes.
 
-use super::etcd::EtcdSettings;
+use super::etcd::{EtcdSettings, ca_fingerprints};
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
@@ -71,6 +71,8 @@ pub struct Inputs {
     pub etcd_subnets: [Subnets; 2],
     /// The other settings of etcd.
     pub etcd: EtcdSettings,
+    /// The fingerprint of the CA that issues the certificates of etcd. A new one restarts nothing.
+    pub etcd_issuer: String,
     /// The settings of the time sync.
     pub time: TimeSync,
 }
@@ -92,6 +94,7 @@ impl Inputs {
         let taints = taints(main, document("KubeNodeConfig"), kubelet);
         let node_ip = &document("KubeNodeConfig").unwrap_or(&main["machine"]["kubelet"])["nodeIP"];
         let etcd = document("EtcdMemberConfig").unwrap_or(&cluster["etcd"]);
+        let (etcd_issuer, etcd_cas) = ca_fingerprints(&cluster["etcd"], document("EtcdCAConfig"));
         let parts = customizations(main, documents);
         let audit_policy = match document("KubeAuditPolicyConfig") {
             Some(document) => &document["configuration"],
@@ -120,7 +123,8 @@ impl Inputs {
                 .then(|| Subnets::read(&node_ip["validSubnets"])),
             etcd_subnets: ["advertisedSubnets", "listenSubnets"]
                 .map(|field| Subnets::read(&etcd[field])),
-            etcd: EtcdSettings::read(etcd),
+            etcd: EtcdSettings::read(etcd, etcd_cas),
+            etcd_issuer,
             time: TimeSync::read(main, document("TimeSyncConfig")),
             gateways: distant_gateways(main, documents),
         }

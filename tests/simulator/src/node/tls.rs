@@ -204,13 +204,23 @@ struct Verifier {
 }
 
 impl Verifier {
+    fn has_signed(&self, ca: &X509Certificate<'_>, leaf: &X509Certificate<'_>) -> bool {
+        let key = &ca.public_key().subject_public_key.data;
+        let (content, signature) = (leaf.tbs_certificate.as_ref(), &leaf.signature_value.data);
+        let named = leaf.signature_algorithm.algorithm.as_bytes();
+        self.algorithms.all.iter().any(|algorithm| {
+            // The identifier begins with the tag and the length of its OID.
+            algorithm.signature_alg_id()[2..].starts_with(named)
+                && algorithm.verify_signature(key, content, signature).is_ok()
+        })
+    }
+
     /// Each error becomes the alert that Talos sends: unknown CA, expired certificate, or bad certificate.
     fn validate(&self, leaf: &[u8], now: i64) -> Result<(), CertificateError> {
         let (_, leaf) =
             X509Certificate::from_der(leaf).map_err(|_| CertificateError::BadEncoding)?;
-        let signed_by = |ca: &X509Certificate<'_>| {
-            leaf.issuer() == ca.subject() && leaf.verify_signature(Some(ca.public_key())).is_ok()
-        };
+        let signed_by =
+            |ca: &X509Certificate<'_>| leaf.issuer() == ca.subject() && self.has_signed(ca, &leaf);
         let authorities = self
             .accepted
             .iter()

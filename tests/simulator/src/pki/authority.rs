@@ -131,6 +131,10 @@ impl Authority {
             Algorithm::Ed25519
         } else if key.is_compatible(&rcgen::PKCS_ECDSA_P384_SHA384) {
             Algorithm::P384
+        } else if key.is_compatible(&rcgen::PKCS_ML_DSA_65) {
+            Algorithm::MlDsa65
+        } else if key.is_compatible(&rcgen::PKCS_ML_DSA_87) {
+            Algorithm::MlDsa87
         } else {
             Algorithm::Ecdsa
         })

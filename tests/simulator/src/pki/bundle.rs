@@ -59,7 +59,7 @@ struct Key {
 /// Returns the algorithm of the other CAs in a bundle with such a Talos CA.
 fn beside(os: Algorithm) -> Algorithm {
     match os {
-        Algorithm::P384 => Algorithm::P384,
+        Algorithm::P384 | Algorithm::MlDsa65 | Algorithm::MlDsa87 => Algorithm::P384,
         Algorithm::Ed25519 | Algorithm::Ecdsa | Algorithm::Rsa => Algorithm::Ecdsa,
     }
 }

@@ -24,7 +24,10 @@ pub enum Algorithm {
     Ecdsa,
     /// ECDSA on P-384, the default of Talos 1.15.
     P384,
-
+    /// ML-DSA-65, which `--with-pqc` gives the Talos API.
+    MlDsa65,
+    /// ML-DSA-87, the same in FIPS mode.
+    MlDsa87,
     /// RSA, a fixed test key.
     Rsa,
 }
@@ -58,7 +61,8 @@ pub fn generate(algorithm: Algorithm) -> Result<String> {
         Algorithm::Ed25519 => ed25519(),
         Algorithm::Ecdsa => p256(),
         Algorithm::P384 => ecdsa(&rcgen::PKCS_ECDSA_P384_SHA384, P384),
-
+        Algorithm::MlDsa65 => Ok(KeyPair::generate_for(&rcgen::PKCS_ML_DSA_65)?.serialize_pem()),
+        Algorithm::MlDsa87 => Ok(KeyPair::generate_for(&rcgen::PKCS_ML_DSA_87)?.serialize_pem()),
         Algorithm::Rsa => Ok(include_str!("../../data/rsa-authority.key").to_owned()),
     }
 }

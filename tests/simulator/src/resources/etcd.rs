@@ -12,6 +12,7 @@ pub fn drafts(node: &Node) -> Vec<Draft> {
     others
         .into_iter()
         .flatten()
+        .chain(node.read(certificates))
         .chain([membership(node)])
         .collect()
 }
@@ -83,6 +84,7 @@ fn service(state: &State) -> Option<Draft> {
     let spec = specs::EtcdServiceSpec {
         image: settings.image.clone(),
         args,
+        ca_fingerprint: settings.accepted_cas.clone(),
     };
     let kind = "EtcdServiceSpecs.etcd.talos.dev";
     Some(Draft::new(
@@ -93,4 +95,38 @@ fn service(state: &State) -> Option<Draft> {
         &spec,
         yaml,
     ))
+}
+
+/// The state of the files of etcd and of the API server, which follow the configuration at once.
+fn certificates(state: &State) -> Vec<Draft> {
+    let Some(config) = &state.config else {
+        return Vec::new();
+    };
+    let (accepted, issuing) = (&config.inputs.etcd.accepted_cas, &config.inputs.etcd_issuer);
+    let of_etcd = specs::EtcdPkiStatus {
+        ca_fingerprint: accepted.clone(),
+        issuing_ca_fingerprint: issuing.clone(),
+    };
+    let of_api_server = specs::SecretsStatus {
+        etcd_ca_fingerprint: accepted.clone(),
+        etcd_issuing_ca_fingerprint: issuing.clone(),
+    };
+    vec![
+        Draft::new(
+            "etcd",
+            "PKIStatuses.etcd.talos.dev",
+            "etcd",
+            "etcd.PKIController",
+            &of_etcd,
+            format!("caFingerprint: {accepted}\nissuingCAFingerprint: {issuing}\n"),
+        ),
+        Draft::new(
+            "controlplane",
+            "SecretStatuses.kubernetes.talos.dev",
+            "static-pods",
+            "k8s.RenderSecretsStaticPodController",
+            &of_api_server,
+            format!("etcdCAFingerprint: {accepted}\netcdIssuingCAFingerprint: {issuing}\n"),
+        ),
+    ]
 }

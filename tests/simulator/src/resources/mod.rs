@@ -98,7 +98,13 @@ pub fn list(node: &Node, namespace: &str, kind: &str) -> Vec<pb::Resource> {
         Some("BlockDevices" | "Disks" | "SystemDisks" | "DiscoveredVolumes") => {
             disks::drafts(node, kind)
         }
-        Some("EtcdMembershipStatuses" | "EtcdServiceSpecs" | "EtcdSpecs") => etcd::drafts(node),
+        Some(
+            "EtcdMembershipStatuses"
+            | "EtcdServiceSpecs"
+            | "EtcdSpecs"
+            | "PKIStatuses"
+            | "SecretStatuses",
+        ) => etcd::drafts(node),
         Some("VolumeStatuses" | "VolumeConfigs") => storage::drafts(node, kind),
         Some("StaticPods" | "StaticPodStatuses") => pods::drafts(node),
         Some("APIServerConfigs") => pods::settings(node),

@@ -35,18 +35,26 @@ pub fn drafts(node: &Node) -> Vec<Draft> {
             .is_some_and(|pod| pod.has_probes)
     });
     let probes = if has_probes { PROBES } else { "" };
-    let mut definition = Draft::new(
-        "k8s",
-        "StaticPods.kubernetes.talos.dev",
-        "kube-apiserver",
-        "k8s.ControlPlaneStaticPodController",
-        &(),
-        format!("apiVersion: v1\nkind: Pod\n{probes}"),
-    );
-    definition.changed = Some(server.defined);
+    // The other Pods have the same secrets, and here they always restart with the API server.
+    let definitions = [
+        ("kube-apiserver", probes),
+        ("kube-controller-manager", ""),
+        ("kube-scheduler", ""),
+    ]
+    .map(|(pod, probes)| Draft {
+        changed: Some(server.defined),
+        ..Draft::new(
+            "k8s",
+            "StaticPods.kubernetes.talos.dev",
+            pod,
+            "k8s.ControlPlaneStaticPodController",
+            &(),
+            format!("apiVersion: v1\nkind: Pod\n{probes}"),
+        )
+    });
     // After a boot, there is no status until the kubelet has started the Pods.
     let Some(mut started) = server.started else {
-        return vec![definition];
+        return definitions.into();
     };
     started.nanos = 0;
     let lacks_image = node.read(State::lacks_api_server_image);
@@ -72,7 +80,7 @@ pub fn drafts(node: &Node) -> Vec<Draft> {
             status,
         )
     });
-    statuses.chain([definition]).collect()
+    statuses.chain(definitions).collect()
 }
 
 /// The resource from which Talos makes the Pod of the API server. Only its time is imitated.

@@ -92,8 +92,8 @@ pub(super) fn addresses_outside_networks(snapshot: &Snapshot) -> Vec<FieldError>
     errors.collect()
 }
 
-/// Rejects a machine that was booted with an older Talos than the contract of its cluster: it would reject its first
-/// configuration.
+/// Rejects a machine that was booted with an older Talos than the contract or the CA of its cluster: it would reject
+/// its first configuration.
 pub(super) fn supports_contract(snapshot: &Snapshot) -> Vec<FieldError> {
     let facts = &snapshot.facts;
     let cluster = snapshot.findings.cluster.as_ref();
@@ -110,6 +110,14 @@ pub(super) fn supports_contract(snapshot: &Snapshot) -> Vec<FieldError> {
             cluster.name_any()
         );
         FieldError::forbidden("spec.approval", why)
+    });
+    let error = error.or_else(|| {
+        let runs = runs?;
+        let why = ichor_core::cluster::authorities::unsupported_by(runs, cluster)?;
+        let why = format!(
+            "the machine was booted with Talos {runs}, but {why}; boot a newer image first"
+        );
+        Some(FieldError::forbidden("spec.approval", why))
     });
     error.into_iter().collect()
 }

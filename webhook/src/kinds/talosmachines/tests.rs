@@ -986,6 +986,28 @@ async fn an_approved_machine_must_support_the_contract() {
     update(Stub::default(), &old, &held).await.check("");
 }
 
+/// [cas-fit-talos]
+#[tokio::test]
+async fn an_approved_machine_must_support_a_post_quantum_ca() {
+    let cluster = with(
+        crate::stub::cluster("prod"),
+        &[("/status", json!({"format": 1, "postQuantumCA": true}))],
+    );
+    for (version, want) in [
+        ("v1.15.0", ""),
+        (
+            "v1.14.9",
+            "spec.approval: Forbidden: the machine was booted with Talos v1.14.9, but the cluster's ML-DSA CA needs Talos v1.15",
+        ),
+    ] {
+        let booted = |machine: Value| with(machine, &[("/status/talosVersion", json!(version))]);
+        let stub = stub("talosclusters", vec![cluster.clone()]);
+        update(stub, &booted(pending()), &booted(approved()))
+            .await
+            .check(want);
+    }
+}
+
 /// A machine address inside the pod or service network would collide with a Pod or a Service.
 #[tokio::test]
 async fn machine_addresses_are_outside_pod_and_service_networks() {

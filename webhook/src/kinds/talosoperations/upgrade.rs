@@ -46,7 +46,7 @@ pub(super) fn talos(snapshot: &Snapshot) -> Vec<FieldError> {
         let all = machines.iter().filter(|it| may_run(it));
         let request = Downgrade {
             version,
-            cluster: &cluster.spec,
+            cluster,
             machines: &all.map(|it| &***it).collect::<Vec<&TalosMachine>>(),
         };
         selected.retain(|it| may_run(it) && !it.has_upgrade_hold());

@@ -10,7 +10,7 @@ use crate::talos::calls::ReadFailure;
 use crate::talos::crash_loop::Exits;
 use async_trait::async_trait;
 use ichor_crds::{BootImage, TalosCluster};
-use ichor_machineconfig::Component;
+use ichor_machineconfig::{Component, Trust};
 use serde_json::Value;
 
 /// The result of connecting to a machine. Some steps expect a failure, because it shows that the
@@ -82,6 +82,12 @@ pub trait Connection<F>: Send + Sync {
     /// Reads the versions of the Kubernetes components that the machine runs.
     async fn components(&self) -> Result<Components, StepError>;
 
+    /// Whether etcd runs with exactly these CAs, and the API server has them in its files.
+    async fn uses_etcd_cas(&self, trust: &Trust) -> Result<bool, StepError>;
+
+    /// Reads whether the controller manager and the scheduler run with their current secrets.
+    async fn controllers(&self) -> Result<Controllers, StepError>;
+
     /// Reads the machine's configuration; `None` if the machine has none.
     async fn configuration(&self) -> Result<Option<Rendered>, StepError>;
 
@@ -131,6 +137,17 @@ pub struct Components {
     pub lacks_statuses: bool,
     /// What Kubernetes reports about the machine's kubelet.
     pub kubelet: Kubelet,
+}
+
+/// Whether the controller manager and the scheduler run as Talos has last defined them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Controllers {
+    /// Each one is ready, or is switched off.
+    Current,
+    /// This one has yet to restart, or is not ready.
+    Pending(Component),
+    /// Talos has not got their state from the kubelet for minutes.
+    Unreported,
 }
 
 /// What Kubernetes reports about a kubelet.

@@ -9,7 +9,7 @@ mod restore;
 mod rotation;
 
 pub use cluster::{AddressProbe, ClusterReader, SignsOfLife};
-pub use machine::{Components, Connection, Contact, Kubelet, Report};
+pub use machine::{Components, Connection, Contact, Controllers, Kubelet, Report};
 pub use restore::{EtcdData, EtcdHost, RestoreImpact, RestoreReader};
 pub use rotation::{
     Credentials, Keychain, LastSnapshot, NetworkWorkloads, NewCa, NewCas, Workload, WorkloadKind,

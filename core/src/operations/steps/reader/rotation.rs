@@ -4,7 +4,7 @@ use super::machine::{Connection, Contact};
 use crate::operations::steps::error::StepError;
 use crate::operations::steps::task::Task;
 use async_trait::async_trait;
-use ichor_crds::{ClusterCa, RotatedCas, TalosCluster, TalosEtcdBackup};
+use ichor_crds::{ClusterCa, RotatedCas, TalosCluster, TalosEtcdBackup, TalosMachine};
 use k8s_openapi::jiff::Timestamp;
 use zeroize::Zeroizing;
 
@@ -59,6 +59,8 @@ pub struct NewCas {
     pub secret: String,
     /// The CAs to rotate.
     pub cas: Vec<NewCa>,
+    /// The approved machines of the cluster. They are listed only until each rotation has begun.
+    pub machines: Vec<TalosMachine>,
 }
 
 /// The certificates of one CA to rotate.
@@ -70,6 +72,10 @@ pub struct NewCa {
     pub certificate: String,
     /// The certificate in the secrets bundle.
     pub in_bundle: String,
+    /// Whether the new key is ML-DSA.
+    pub is_post_quantum: bool,
+    /// Whether the new key is weaker than that of the CA from which the cluster issues.
+    pub is_weaker: bool,
 }
 
 /// The facts that decide which Pods to restart after the API servers have got new certificates.
@@ -94,6 +100,8 @@ pub struct Workload {
     pub is_restarted: bool,
     /// Whether all Pods of the workload are updated and available.
     pub is_rolled_out: bool,
+    /// With the update strategy `OnDelete`, the label of the Pods that a person must delete.
+    pub manual_selector: Option<String>,
 }
 
 /// The kind of a [`Workload`], as Kubernetes names it.

@@ -5,6 +5,7 @@
 //! TalosCluster, which says what pass the rotation has reached.
 
 mod check_cas;
+mod checks;
 mod finish_rotation;
 mod pass;
 mod restart_pods;
@@ -20,11 +21,12 @@ use super::action::Action;
 use super::error::StepError;
 use super::reader::{Keychain, NewCas};
 use super::task::{Progress, Task};
+use crate::cluster::authorities;
 use crate::common::time::elapsed;
 use crate::config::configuration::Rendered;
 use crate::config::rotation::Wanted;
 use ichor_crds::conditions::reclaim::NOT_READY;
-use ichor_crds::{ClusterCa, RotatedCa, RotatedCas, RotationPass};
+use ichor_crds::{CaRotation, ClusterCa, RotatedCa, RotatedCas, RotationPass};
 use ichor_machineconfig::{Config, Trust};
 use k8s_openapi::jiff::Timestamp;
 
@@ -38,6 +40,25 @@ impl NewCas {
             in_bundle: &new.in_bundle,
             last: self.cluster.rotated_cas().get(new.ca),
         })
+    }
+
+    /// Fails if the rotation of `ca` has yet to begin, and may not: the Talos of a machine cannot use the
+    /// new CA [cas-fit-talos], or its key is weaker by mistake [never-weaken-a-ca].
+    fn require_allowed(&self, ca: ClusterCa, request: &CaRotation) -> Result<(), StepError> {
+        let mut all = self.cas.iter().zip(self.wanted_rotations());
+        let beginning =
+            all.find(|(new, wanted)| new.ca == ca && wanted.continued_rotation().is_none());
+        let Some((new, _)) = beginning else {
+            return Ok(());
+        };
+        if new.is_weaker && request.allow_weaker != Some(true) {
+            return Err(StepError::Fail(format!(
+                "the {ca} in Secret {} has a weaker key than the current one. Use a key of the same kind, or create the operation again with allowWeaker: true",
+                self.secret
+            )));
+        }
+        let refusal = authorities::rotation_refusal(ca, new.is_post_quantum, &self.machines);
+        refusal.map_or(Ok(()), |why| Err(StepError::Fail(why)))
     }
 
     /// Returns the record that the cluster's status must have for `ca` during `pass`. With `None`,
@@ -104,6 +125,15 @@ fn parse_trust(
     ca: ClusterCa,
 ) -> Result<(Config, Trust), StepError> {
     let config = configuration.and_then(|rendered| Config::parse(rendered.text()).ok());
+    if ca == ClusterCa::Etcd
+        && config
+            .as_ref()
+            .is_some_and(|config| !config.has_etcd_ca_document())
+    {
+        return Err(StepError::fail(
+            "the machine has no EtcdCAConfig, so its etcd cannot accept a second CA. Cancel the operation, and move the cluster to contract v1.15 with ichor config migrate",
+        ));
+    }
     let trust = config.as_ref().and_then(|config| config.trust(ca));
     config.zip(trust).ok_or_else(|| {
         let text =

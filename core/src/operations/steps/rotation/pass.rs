@@ -8,41 +8,31 @@
 //! A pass changes only the CAs in the configuration that the machine runs. So it also works in a
 //! cluster whose configurations Ichor does not manage.
 
+use super::checks::{APPLY_TIME, Checks};
 use super::{is_overdue, parse_trust, require_unique_cas};
 use crate::MachineExt as _;
-use crate::cluster::etcd::Etcd;
-use crate::common::time::{elapsed, in_words};
+use crate::cluster::{authorities, etcd};
+use crate::common::time::elapsed;
 use crate::config::configuration::Rendered;
 use crate::config::rotation::{in_use, needed, next_pass};
 use crate::last_change::is_trying;
 use crate::operations::steps::action::Decision;
-use crate::operations::steps::baseline::Baseline;
 use crate::operations::steps::declaration::{Declaration, Purpose};
 use crate::operations::steps::error::StepError;
-use crate::operations::steps::reader::{
-    ClusterReader, Connection, Contact, Credentials, Keychain, NewCas, Proof, Reader,
-};
+use crate::operations::steps::reader::{ClusterReader, Connection, Contact, NewCas, Proof, Reader};
 use crate::operations::steps::rules::CallingStep;
 use crate::operations::steps::task::{Progress, State, Task};
 use crate::talos::calls::{Cause, Method, Order};
 use crate::talos::halt::Halt;
 use crate::talos::presence::Presence;
 use async_trait::async_trait;
-use ichor_crds::ClusterCa::{Kubernetes, Talos};
+use ichor_crds::ClusterCa::{Etcd, Kubernetes, Talos};
 use ichor_crds::RotationPass::{Accept, Drop, Issue};
 use ichor_crds::conditions::machine::TRYING_NETWORK;
 use ichor_crds::conditions::operation::ROTATING;
 use ichor_crds::conditions::reclaim::NOT_READY;
 use ichor_crds::{CaRotation, ClusterCa, MachineOperationStatus, RotatedCa, RotationPass};
 use ichor_machineconfig::Config;
-use k8s_openapi::jiff::Timestamp;
-use std::time::Duration;
-
-/// The time that Talos needs after a request to apply the configuration and stop the old kubelet.
-const APPLY_TIME: Duration = Duration::from_secs(10);
-
-/// The note for a machine on which Ichor could not test that the old Talos CA is refused.
-const OLD_CA_UNTESTED_NOTE: &str = "Ichor could not try whether it refuses the old Talos CA, which has expired or whose key is gone";
 
 /// One pass of one CA on one machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -78,39 +68,6 @@ pub enum Facts<F> {
     },
 }
 
-/// The checks that show whether a machine is ready for the next pass.
-pub struct Checks {
-    /// Why the credentials of the next pass do not work on the machine; `None` if they work.
-    credentials_problem: Option<String>,
-    ca_checks: CaChecks,
-}
-
-/// The checks that depend on whether the pass is for the Talos CA or the Kubernetes CA.
-enum CaChecks {
-    Talos(OldCaTest),
-    Kubernetes {
-        is_control_plane: bool,
-        /// For a healthy machine, the last heartbeat of its kubelet, if there is one. The error
-        /// says why the machine is not healthy.
-        health: Result<Option<Timestamp>, String>,
-    },
-}
-
-/// How the machine responds to a client certificate from the old Talos CA.
-enum OldCaTest {
-    /// Not tested, because the machine must accept the old CA until the pass `Drop`.
-    NotDue,
-    /// Not tested, because the old CA has expired or its key is gone, so Ichor cannot issue a
-    /// certificate from it.
-    Untestable,
-    /// The machine refuses the certificate, as it should.
-    Refused,
-    /// The machine still accepts the certificate.
-    Accepted,
-    /// The connection has failed for this reason, which is not a refusal of the certificate.
-    Unknown(String),
-}
-
 #[async_trait]
 impl CallingStep for Pass {
     const METHODS: &'static [Method] = &[Method::ApplyConfiguration];
@@ -126,6 +83,9 @@ impl CallingStep for Pass {
             (Kubernetes, Accept) => "accepting the new Kubernetes CA",
             (Kubernetes, Issue) => "issuing from the new Kubernetes CA",
             (Kubernetes, Drop) => "dropping the old Kubernetes CA",
+            (Etcd, Accept) => "accepting the new etcd CA",
+            (Etcd, Issue) => "issuing from the new etcd CA",
+            (Etcd, Drop) => "dropping the old etcd CA",
         };
         Declaration::new(id, ROTATING, Purpose::Change)
     }
@@ -137,9 +97,9 @@ impl CallingStep for Pass {
     ) -> Result<Self::Facts<F>, StepError> {
         let reader = reader.cluster()?;
         let facts = self.read_pass(task, reader, into_fresh).await?;
-        // A new Kubernetes CA restarts the kubelet, and on a control plane also the API server. So
+        // A new CA of Kubernetes or etcd restarts the kubelet or the API server. So
         // do not begin while the endpoint or another API server is down [ask-the-api-server].
-        if self.ca == Kubernetes && !task.has_begun() && matches!(facts, Facts::Outdated { .. }) {
+        if self.ca != Talos && !task.has_begun() && matches!(facts, Facts::Outdated { .. }) {
             reader.require_api_servers(task).await?;
         }
         Ok(facts)
@@ -160,7 +120,7 @@ impl CallingStep for Pass {
                 fresh,
             } => {
                 require_no_try_mode(task)?;
-                if let Some(progress) = checks.ca_checks.baseline().interim_progress(task) {
+                if let Some(progress) = checks.before_call(task)? {
                     return Ok(progress.into());
                 }
                 // Store the start of the task before the call. From then on, Ichor sends no other
@@ -209,7 +169,7 @@ impl CallingStep for Pass {
 
     /// Talos responds when it has the configuration, and nothing reboots, so the response is
     /// enough.
-    fn has_had_effect(entry: &MachineOperationStatus, _: &Presence, _: &Etcd) -> bool {
+    fn has_had_effect(entry: &MachineOperationStatus, _: &Presence, _: &etcd::Etcd) -> bool {
         entry.accepted_at.is_some()
     }
 
@@ -245,6 +205,7 @@ impl Pass {
         if cas.cluster.rotated_cas().get(ca) != Some(&record) {
             if record.pass == Some(Accept) {
                 require_unique_cas(&*keychain).await?;
+                cas.require_allowed(ca, &self.rotation)?;
             }
             if ca == Kubernetes {
                 // Test that the Kubernetes API accepts the credentials of this pass. Any request
@@ -277,12 +238,14 @@ impl Pass {
                 Kubernetes => {
                     Checks::read_for_kubernetes_ca(
                         task,
+                        &record,
                         &*next_credentials,
                         &*current_credentials,
                         &*connection,
                     )
                     .await?
                 }
+                Etcd => Checks::read_for_etcd_ca(&record, &*connection).await?,
             };
             // Read the configuration last, so that it is still current when its changed copy is
             // sent on this connection [same-connection].
@@ -293,6 +256,13 @@ impl Pass {
                 return Ok(Facts::UpToDate(checks));
             }
             require_unknown_settings_kept(&running, &config)?;
+            if cas
+                .cas
+                .iter()
+                .any(|new| new.ca == ca && new.is_post_quantum)
+            {
+                require_post_quantum(&connection.report().version)?;
+            }
             let configuration = Box::new(Rendered::of_text(config.to_yaml()));
             Ok(Facts::Outdated {
                 configuration,
@@ -322,165 +292,24 @@ impl Pass {
         })
     }
 
-    /// Waits until the machine accepts the credentials of the next pass, and is as healthy as
-    /// before. Fails after `limits.overdue`.
     fn await_checks<F>(&self, task: &Task, checks: &Checks) -> Result<Progress<F>, StepError> {
         require_no_try_mode(task)?;
-        let problem = match &checks.credentials_problem {
-            Some(why) => Some(format!(
-                "the credentials of the new {} do not work: {why}",
-                self.ca
-            )),
-            None => checks.ca_checks.problem(task),
-        };
-        let Some(why) = problem else {
-            return Ok(checks.ca_checks.finish_when_settled(task));
-        };
-        if task.waited < task.limits.overdue {
-            return Ok(task.watching(&why));
-        }
-        Err(StepError::Fail(format!(
-            "after {}, {why}. Find the cause with ichor machine show. A paused rotation lets you reboot the machine",
-            in_words(task.limits.overdue)
-        )))
-    }
-}
-
-impl Checks {
-    async fn read_for_talos_ca<F>(
-        task: &Task,
-        next_credentials: &dyn Credentials<F>,
-        keychain: &dyn Keychain<F>,
-        record: &RotatedCa,
-    ) -> Result<Self, StepError> {
-        let credentials_problem = match next_credentials.connect(task).await? {
-            Contact::Made(_) => None,
-            Contact::Failed(failure) => Some(failure.message),
-        };
-        let ca_checks = CaChecks::Talos(OldCaTest::read(task, keychain, record).await?);
-        Ok(Self {
-            credentials_problem,
-            ca_checks,
-        })
-    }
-
-    async fn read_for_kubernetes_ca<F>(
-        task: &Task,
-        next_credentials: &dyn Credentials<F>,
-        current_credentials: &dyn Credentials<F>,
-        connection: &dyn Connection<F>,
-    ) -> Result<Self, StepError> {
-        let report = connection.report();
-        let credentials_problem = next_credentials.api_server_problem(task).await?;
-        let health = match (connection.health_problem().await?, &report.node_name) {
-            (Some(problem), _) => Err(problem),
-            (None, None) => Err("the machine does not report the name of its Node".to_owned()),
-            (None, Some(node)) => StepError::catch_halt(current_credentials.heartbeat(node).await)?
-                .map_err(|halt| halt.text().to_owned()),
-        };
-        let is_control_plane = report.is_control_plane;
-        let ca_checks = CaChecks::Kubernetes {
-            is_control_plane,
-            health,
-        };
-        Ok(Self {
-            credentials_problem,
-            ca_checks,
-        })
-    }
-}
-
-impl OldCaTest {
-    async fn read<F>(
-        task: &Task,
-        keychain: &dyn Keychain<F>,
-        record: &RotatedCa,
-    ) -> Result<Self, StepError> {
-        if record.pass != Some(Drop) {
-            return Ok(Self::NotDue);
-        }
-        if !keychain.can_issue(Talos, &record.previous) {
-            return Ok(Self::Untestable);
-        }
-        // The credentials of the first pass are issued by the old CA.
-        let first_pass = RotatedCa {
-            pass: Some(Accept),
-            ..record.clone()
-        };
-        let rotated = keychain.new_cas().records_with([(Talos, first_pass)]);
-        let retired = keychain.credentials(rotated).await?;
-        Ok(match retired.connect(task).await? {
-            Contact::Failed(failure) if failure.cause == Cause::Rejected => Self::Refused,
-            Contact::Failed(failure) => Self::Unknown(failure.message),
-            Contact::Made(_) => Self::Accepted,
-        })
-    }
-}
-
-impl CaChecks {
-    /// Returns the health of the machine before the change. A pass for the Talos CA needs no health
-    /// check, because it restarts no Kubernetes component.
-    fn baseline(&self) -> Baseline {
-        match self {
-            Self::Talos(_) => Baseline::Unneeded,
-            Self::Kubernetes { health, .. } => {
-                Baseline::from_problem(health.as_ref().err().map(String::as_str))
-            }
-        }
-    }
-
-    /// Ends the step for a machine that has passed all checks. A control plane that has just got
-    /// new Kubernetes CAs is first watched for `limits.settle`, because its API server restarts.
-    fn finish_when_settled<F>(&self, task: &Task) -> Progress<F> {
-        let is_restarting = task.entry.recorded_at.is_some() && task.waited < task.limits.settle;
-        match self {
-            Self::Kubernetes {
-                is_control_plane: true,
-                ..
-            } if is_restarting => {
-                task.watching("Ichor watches the API server, which restarts with the new CAs")
-            }
-            Self::Talos(OldCaTest::Untestable) => task.finished(Some(OLD_CA_UNTESTED_NOTE)),
-            Self::Talos(_) | Self::Kubernetes { .. } => task.finished(None),
-        }
-    }
-
-    /// Returns why the machine has not finished the pass, even though the credentials of the next
-    /// pass work; `None` if it has finished.
-    fn problem(&self, task: &Task) -> Option<String> {
-        match self {
-            Self::Talos(OldCaTest::NotDue | OldCaTest::Untestable | OldCaTest::Refused) => None,
-            Self::Talos(OldCaTest::Accepted) => Some(format!(
-                "the machine still accepts the old {Talos}; a worker forgets it at its next boot"
-            )),
-            Self::Talos(OldCaTest::Unknown(why)) => Some(format!(
-                "it is not known whether the machine refuses the old {Talos}: {why}"
-            )),
-            // A machine that was not healthy before the pass need not be healthy afterwards.
-            Self::Kubernetes { .. } if task.entry.was_healthy != Some(true) => None,
-            Self::Kubernetes {
-                health: Err(problem),
-                ..
-            } => Some(problem.clone()),
-            Self::Kubernetes {
-                health: Ok(heartbeat),
-                ..
-            } => {
-                let restarted_at = task.entry.recorded_at.as_ref()?.0;
-                let last_heartbeat = (*heartbeat)?;
-                // A heartbeat shortly after the request may still come from the old kubelet.
-                let is_silent = last_heartbeat <= restarted_at
-                    || elapsed(restarted_at, last_heartbeat) < APPLY_TIME.min(task.limits.settle);
-                is_silent.then(|| {
-                    "the kubelet has not reported to Kubernetes since its restart".to_owned()
-                })
-            }
-        }
+        checks.after_call(self.ca, task)
     }
 }
 
 fn into_fresh<F>(connection: Box<dyn Connection<F> + '_>) -> F {
     connection.into_fresh()
+}
+
+/// Fails for a machine that has joined or gone back since the rotation has begun, and cannot read the new
+/// CA [cas-fit-talos].
+fn require_post_quantum(version: &str) -> Result<(), StepError> {
+    authorities::post_quantum_problem(version).map_or(Ok(()), |why| {
+        Err(StepError::Fail(format!(
+            "{why}. Upgrade or remove the machine, and resume the operation"
+        )))
+    })
 }
 
 /// Fails if the `changed` configuration lacks a setting that the `running` one has, and that Ichor

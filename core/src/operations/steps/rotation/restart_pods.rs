@@ -1,7 +1,8 @@
 //! Restarts kube-proxy, the pod network and the cluster's DNS with the new Kubernetes CA.
 //!
 //! The step runs once for the whole cluster. It first waits until `kube-root-ca.crt`, from which
-//! Pods get the CA, has the new certificate in every namespace.
+//! Pods get the CA, has the new certificate in every namespace. On Talos 1.15, that shows nothing
+//! about the controller manager, so the pass has waited for it.
 
 use super::started_at;
 use crate::common::text::listed;
@@ -9,7 +10,7 @@ use crate::common::time::in_words;
 use crate::operations::steps::action::{Action, Decision};
 use crate::operations::steps::declaration::{Declaration, Purpose};
 use crate::operations::steps::error::{ReadResult, StepError};
-use crate::operations::steps::reader::{NetworkWorkloads, Proof, Reader};
+use crate::operations::steps::reader::{NetworkWorkloads, Proof, Reader, Workload};
 use crate::operations::steps::rules::PlainStep;
 use crate::operations::steps::task::{Progress, State, Task};
 use crate::talos::halt::Halt;
@@ -115,12 +116,7 @@ fn restart_workloads<F: Proof>(
         // Keep only the first unfinished workload, because each workload needs those before it.
         workloads.retain(|workload| !(workload.is_restarted && workload.is_rolled_out));
         workloads.truncate(1);
-        unfinished = workloads.first().map(|workload| {
-            format!(
-                "{:?} {}/{} has not replaced all its Pods",
-                workload.kind, workload.namespace, workload.name
-            )
-        });
+        unfinished = workloads.first().map(describe_unfinished);
     }
     workloads.retain(|workload| !workload.is_restarted);
     let then = move |task: &Task, result: Result<(), String>| match result.err().or(unfinished) {
@@ -131,6 +127,21 @@ fn restart_workloads<F: Proof>(
         workloads,
         restarted_at,
         then: Box::new(then),
+    }
+}
+
+fn describe_unfinished(workload: &Workload) -> String {
+    let Workload {
+        kind,
+        namespace,
+        name,
+        ..
+    } = workload;
+    match &workload.manual_selector {
+        Some(label) => format!(
+            "{kind:?} {namespace}/{name} has OnDelete, so you must restart its Pods with the new kubeconfig (kubectl delete pods -n {namespace} -l {label})"
+        ),
+        None => format!("{kind:?} {namespace}/{name} has not replaced all its Pods"),
     }
 }
 

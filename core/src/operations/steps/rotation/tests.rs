@@ -1,24 +1,27 @@
 //! The request is recorded at second 100. A machine settles for 60 seconds, shows an effect within 120, and is overdue after 900.
 
-use super::{Pass, RestartPods};
+use super::{CheckCas, Pass, RestartPods};
+use crate::config::configuration::Rendered;
 use crate::operations::steps::tests::{
-    Fake, OLD_CA, configuration, decided, made, new_cas, outcome, succeeded, task, with_ca,
+    Fake, OLD_CA, configuration, decided, made, members, new_cas, outcome, succeeded, task, with_ca,
 };
 use crate::operations::steps::{
-    Action, NetworkWorkloads, Step, Task, Workload, WorkloadKind, record,
+    Action, Controllers, NetworkWorkloads, Step, Task, Workload, WorkloadKind, record,
 };
 use crate::operations::tests::at;
 use crate::talos::calls::Cause;
-use ichor_crds::ClusterCa::{self, Kubernetes, Talos};
+use ichor_crds::ClusterCa::{self, Etcd, Kubernetes, Talos};
 use ichor_crds::RotationPass::{self, Accept, Drop, Issue};
 use ichor_crds::{CaRotation, MachineOperationPhase, RotatedCa, RotatedCas};
+use ichor_machineconfig::{Component, Trust};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 fn rotation() -> CaRotation {
     serde_json::from_value(
-        serde_json::json!({"secretRef": {"name": "new-cas"}, "talos": true, "kubernetes": true}),
+        serde_json::json!({"secretRef": {"name": "new-cas"}, "talos": true, "kubernetes": true, "etcd": true}),
     )
     .expect("a block")
 }
@@ -66,6 +69,7 @@ fn at_pass(ca: ClusterCa, pass: RotationPass) -> Fake<()> {
     Fake {
         configuration,
         cas: Arc::new(new_cas(Some(rotated))),
+        etcd: Some(members(&[true; 3])),
         ..Fake::new()
     }
 }
@@ -78,11 +82,20 @@ fn a_pass_ends_when_the_next_credentials_work_and_the_machine_is_as_before() {
         fake.heartbeat = Some(at(second));
         fake.report.is_control_plane = is_control_plane;
     }
+    fn on_1_15(fake: &mut Fake<()>, controllers: Controllers) {
+        beats(fake, 155, true);
+        "v1.15.0".clone_into(&mut fake.report.version);
+        fake.controllers = controllers;
+    }
+    fn lacks_pass(fake: &mut Fake<()>, health: [bool; 3]) {
+        (fake.configuration, fake.etcd) = (Some(configuration()), Some(members(&health)));
+    }
+    const PENDING: Controllers = Controllers::Pending(Component::ControllerManager);
     let old: Change = |fake| fake.configuration = Some(configuration());
     let refused: Change = |fake| fake.client = Some(("new-talos", Some(Cause::Rejected)));
     let silent: Change = |fake| *fake = fake.clone().failing(Cause::Unreachable);
     let sick: Change = |fake| fake.problem = Some("not ready".to_owned());
-    let rows: [(ClusterCa, RotationPass, &str, u16, Change, &str); 26] = [
+    let rows: [(ClusterCa, RotationPass, &str, u16, Change, &str); 41] = [
         (Talos, Accept, "pending", 100, old, "advances"),
         (Talos, Accept, "none", 100, old, "requests"),
         (Talos, Accept, "recorded", 105, old, "watches"),
@@ -109,6 +122,21 @@ fn a_pass_ends_when_the_next_credentials_work_and_the_machine_is_as_before() {
         (Kubernetes, Issue, "accepted", 160, |fake| beats(fake, 155, true), "done"),
         (Kubernetes, Issue, "accepted", 160, sick, "watches: not ready"),
         (Kubernetes, Issue, "pending", 100, sick, "done"),
+        (Kubernetes, Issue, "accepted", 160, |fake| on_1_15(fake, Controllers::Current), "done"),
+        (Kubernetes, Issue, "accepted", 160, |fake| on_1_15(fake, PENDING), "watches: kube-controller-manager is not ready"),
+        (Kubernetes, Issue, "accepted", 160, |fake| on_1_15(fake, Controllers::Unreported), "done: Talos does not report"),
+        (Kubernetes, Accept, "accepted", 160, |fake| on_1_15(fake, PENDING), "done"),
+        (Talos, Accept, "none", 100, |fake| { lacks_pass(fake, [true; 3]); Arc::make_mut(&mut fake.cas).cas[0].is_post_quantum = true; }, "fails: the cluster's ML-DSA CA needs"),
+        (Etcd, Accept, "recorded", 110, |fake| lacks_pass(fake, [true; 3]), "requests"),
+        (Etcd, Accept, "recorded", 110, |fake| lacks_pass(fake, [false, true, true]), "requests"),
+        (Etcd, Accept, "recorded", 110, |fake| lacks_pass(fake, [true, false, true]), "waits: etcd member 1"),
+        (Etcd, Accept, "pending", 100, |fake| lacks_pass(fake, [true, true, false]), "waits: etcd member 2"),
+        (Etcd, Accept, "accepted", 110, |_| {}, "watches: Ichor watches the API server"),
+        (Etcd, Accept, "accepted", 160, |_| {}, "done"),
+        (Etcd, Issue, "accepted", 101, |_| {}, "done"),
+        (Etcd, Drop, "pending", 100, |fake| fake.etcd_cas = Some(Trust::default()), "watches: etcd or the API server does not use"),
+        (Etcd, Drop, "accepted", 160, |fake| fake.etcd = Some(members(&[false, true, true])), "watches: its member of etcd"),
+        (Etcd, Drop, "accepted", 160, sick, "watches: not ready"),
     ];
     for (ca, which, request, now, change, want) in rows {
         let mut fake = at_pass(ca, which);
@@ -116,6 +144,60 @@ fn a_pass_ends_when_the_next_credentials_work_and_the_machine_is_as_before() {
         let got = outcome(&made(&task_at(pass(ca, which), request, now), &fake));
         assert!(got.starts_with(want), "{ca} {which:?} {request} {now}: {got}");
     }
+}
+
+#[test]
+#[rustfmt::skip]
+fn a_rotation_begins_only_if_it_fits_each_machine_and_weakens_no_ca_by_mistake() {
+    type Change = fn(&mut Fake<()>);
+    fn older_with_ml_dsa(fake: &mut Fake<()>) {
+        let cas = Arc::make_mut(&mut fake.cas);
+        cas.cas[0].is_post_quantum = true;
+        cas.machines[1].status = None;
+    }
+    let weaker: Change = |fake| Arc::make_mut(&mut fake.cas).cas[0].is_weaker = true;
+    let legacy: Change = |fake| {
+        let text = configuration().text().lines().next().map(str::to_owned);
+        fake.configuration = text.map(Rendered::of_text);
+    };
+    let rows: [(Change, Option<bool>, &str); 8] = [
+        (|_| {}, None, "done"),
+        (weaker, None, "fails: the Talos CA in Secret new-cas has a weaker key"),
+        (weaker, Some(true), "done"),
+        (|fake| Arc::make_mut(&mut fake.cas).cas[0].is_post_quantum = true, None, "done"),
+        (older_with_ml_dsa, None, "fails: an ML-DSA CA needs Talos v1.15"),
+        (legacy, None, "fails: the machine has no EtcdCAConfig"),
+        (|fake| fake.etcd = Some(members(&[true; 3])), None, "fails: etcd has 3 members, but only 2"),
+        (|fake| fake.etcd = Some(members(&[])), None, "waits: etcd does not list"),
+    ];
+    for (change, allow_weaker, want) in rows {
+        let mut fake = Fake { configuration: Some(configuration()), etcd: Some(members(&[true; 2])), ..Fake::new() };
+        change(&mut fake);
+        let rotation = CaRotation { allow_weaker, ..rotation() };
+        let got = outcome(&made(&task_at(Step::CheckCas(CheckCas { rotation }), "none", 100), &fake));
+        assert!(got.starts_with(want), "{got}");
+    }
+    // A machine may be approved between the check and the first pass.
+    let mut fake = Fake::new();
+    older_with_ml_dsa(&mut fake);
+    let got = outcome(&made(&task_at(pass(Talos, Accept), "pending", 100), &fake));
+    assert!(got.starts_with("fails: an ML-DSA CA needs"), "{got}");
+}
+
+#[test]
+fn a_pass_that_becomes_overdue_during_its_read_is_judged_and_not_sent_again() {
+    let mut task = task_at(pass(Talos, Accept), "recorded", 999);
+    let fake = Fake {
+        now: at(1001),
+        configuration: Some(configuration()),
+        ..at_pass(Talos, Accept)
+    };
+    let decision = std::pin::pin!(crate::operations::steps::decide(&mut task, &fake))
+        .poll(&mut Context::from_waker(Waker::noop()));
+    let Poll::Ready(Err(error)) = decision else {
+        panic!("the pass has not failed");
+    };
+    assert!(format!("{error:?}").contains("recorded, not observed"));
 }
 
 #[test]
@@ -135,12 +217,14 @@ fn a_machine_that_has_just_got_its_configuration_is_not_skipped() {
 #[rustfmt::skip]
 fn workloads_restart_one_at_a_time_and_pods_that_never_restart_need_a_person() {
     let workload = |name: &str, is_restarted, is_rolled_out| {
-        Workload { kind: WorkloadKind::DaemonSet, namespace: "kube-system".to_owned(), name: name.to_owned(), is_restarted, is_rolled_out }
+        Workload { kind: WorkloadKind::DaemonSet, namespace: "kube-system".to_owned(), name: name.to_owned(), is_restarted, is_rolled_out, manual_selector: None }
     };
     let pods = |workloads: &[Workload]| NetworkWorkloads { outdated_namespaces: Vec::new(), workloads: workloads.to_vec() };
     let old_ca = NetworkWorkloads { outdated_namespaces: vec!["shop".to_owned()], ..pods(&[workload("proxy", false, true), workload("flannel", false, true)]) };
     let rolling = pods(&[workload("flannel", true, false), workload("dns", false, true)]);
+    let on_delete = pods(&[Workload { manual_selector: Some("k8s-app=cilium".to_owned()), ..workload("cilium", false, true) }]);
     for (now, is_resumed, pods, restarted, want) in [
+        (110, false, on_delete, "cilium", "watches: DaemonSet kube-system/cilium has OnDelete"),
         (110, false, old_ca.clone(), "", "watches: kube-root-ca.crt still has the old CA in the namespaces shop"),
         (110, false, pods(&[workload("proxy", true, true), workload("flannel", false, true), workload("dns", false, true)]), "flannel", "watches"),
         (110, false, rolling.clone(), "", "watches: DaemonSet kube-system/flannel"),

@@ -11,9 +11,9 @@ use crate::config::configuration::Rendered;
 use crate::config::install_settings::InstallSettings;
 use crate::config::rotation::in_use;
 use crate::operations::steps::{
-    AddressProbe, ClusterReader, Components, Connection, Contact, Credentials, EtcdData, EtcdHost,
-    Halt, Keychain, Kubelet, LastSnapshot, NetworkWorkloads, NewCa, NewCas, Presence, Proof,
-    Reader, Report, RestoreImpact, RestoreReader, SignsOfLife, StepError, Task,
+    AddressProbe, ClusterReader, Components, Connection, Contact, Controllers, Credentials,
+    EtcdData, EtcdHost, Halt, Keychain, Kubelet, LastSnapshot, NetworkWorkloads, NewCa, NewCas,
+    Presence, Proof, Reader, Report, RestoreImpact, RestoreReader, SignsOfLife, StepError, Task,
 };
 use crate::operations::tests::{at, snapshot};
 use crate::talos::calls::{Cause, ReadFailure, Stage};
@@ -25,7 +25,7 @@ use ichor_crds::{
     BootImage, CaRotation, ClusterCa, EtcdRestore, NodeAddress, OperationKind, RotatedCa,
     RotatedCas, TalosCluster,
 };
-use ichor_machineconfig::Config;
+use ichor_machineconfig::{Config, Trust};
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 use std::sync::{Arc, LazyLock, Mutex};
@@ -69,11 +69,14 @@ pub(crate) struct Fake<F> {
     pub expired_ca: Option<&'static str>,
     pub heartbeat: Option<Timestamp>,
     pub pods: NetworkWorkloads,
+    pub controllers: Controllers,
+    /// The CAs that etcd uses, if they are not those of the configuration.
+    pub etcd_cas: Option<Trust>,
     /// The ways in which the machine was looked at.
     pub looks: Arc<Mutex<Vec<&'static str>>>,
 }
 
-/// Returns the cluster `prod` with these records, and a new CA for both APIs.
+/// Returns the cluster `prod` with these records, and a new CA of each kind.
 pub(crate) fn new_cas(rotated: Option<RotatedCas>) -> NewCas {
     let mut cluster = snapshot(OperationKind::Reboot).cluster.expect("a cluster");
     cluster.status.get_or_insert_default().rotated_cas = rotated.map(Box::new);
@@ -81,20 +84,43 @@ pub(crate) fn new_cas(rotated: Option<RotatedCas>) -> NewCas {
         ca,
         certificate: format!("new-{}", ca.field()),
         in_bundle: format!("old-{}", ca.field()),
+        is_post_quantum: false,
+        is_weaker: false,
+    };
+    let control_plane = |name| {
+        let mut machine = crate::operations::tests::machine(name, name, "controlplane");
+        machine.status.get_or_insert_default().talos_version = Some("v1.15.0".to_owned());
+        machine
     };
     NewCas {
         cluster,
         secret: "new-cas".to_owned(),
         cas: ClusterCa::ALL.map(new).into(),
+        machines: ["0", "1"].map(control_plane).into(),
     }
 }
 
 /// Returns a configuration with the CAs of the bundle.
 pub(crate) fn configuration() -> Rendered {
     let section = |ca: &str| json!({"ca": {"crt": STANDARD.encode(ca)}});
-    Rendered::of_text(
-        json!({"machine": section(OLD_CA), "cluster": section("old-kubernetes")}).to_string(),
-    )
+    let main = json!({"machine": section(OLD_CA), "cluster": section("old-kubernetes")});
+    let etcd = json!({"apiVersion": "v1alpha1", "kind": "EtcdCAConfig", "issuingCA": {"cert": "old-etcd", "key": "key"}});
+    Rendered::of_text(format!("{main}\n---\n{etcd}"))
+}
+
+/// Returns members of etcd that are healthy or not. The first is the machine's own.
+pub(crate) fn members(health: &[bool]) -> Etcd {
+    let member = |(id, healthy): (usize, &bool)| ichor_crds::EtcdMemberView {
+        id: id.to_string(),
+        hostname: format!("cp-{id}"),
+        learner: false,
+        healthy: *healthy,
+    };
+    Etcd {
+        own: Some("0".to_owned()),
+        members: health.iter().enumerate().map(member).collect(),
+        ..Etcd::default()
+    }
 }
 
 /// Returns a configuration that has the CAs of a record.
@@ -161,6 +187,8 @@ impl<F> Fake<F> {
                 outdated_namespaces: Vec::new(),
                 workloads: Vec::new(),
             },
+            controllers: Controllers::Current,
+            etcd_cas: None,
             looks: Arc::default(),
         }
     }
@@ -354,6 +382,15 @@ impl<F: Proof + Sync + Clone> Connection<F> for &Fake<F> {
 
     async fn components(&self) -> Result<Components, StepError> {
         Ok(self.components.clone())
+    }
+
+    async fn uses_etcd_cas(&self, trust: &Trust) -> Result<bool, StepError> {
+        let configured = || Trust::read(self.configuration.as_ref()?.text(), ClusterCa::Etcd);
+        Ok(self.etcd_cas.clone().or_else(configured).as_ref() == Some(trust))
+    }
+
+    async fn controllers(&self) -> Result<Controllers, StepError> {
+        Ok(self.controllers)
     }
 
     async fn configuration(&self) -> Result<Option<Rendered>, StepError> {

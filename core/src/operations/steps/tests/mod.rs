@@ -2,7 +2,7 @@
 
 mod fake;
 
-pub(crate) use fake::{Fake, OLD_CA, configuration, new_cas, with_ca};
+pub(crate) use fake::{Fake, OLD_CA, configuration, members, new_cas, with_ca};
 
 use super::{
     Action, Change, Drained, Halt, NodeDeletion, Progress, Proof, State, Step, Task, Terms,

@@ -188,7 +188,7 @@ fn a_rotation_keeps_the_places_and_removes_the_old_ca_everywhere() {
             .expect("a configuration");
         assert!(!config.has_split_format());
         assert_eq!(Keys::of_config(&config), Keys::of_bundle(&secrets));
-        for ca in ClusterCa::ALL {
+        for ca in [ClusterCa::Talos, ClusterCa::Kubernetes] {
             assert_eq!(
                 config.trust(ca).expect("a CA").accepted.len(),
                 accepted,

@@ -72,7 +72,11 @@ impl State {
     /// Returns the digest of that Pod with these settings. Its annotations have the versions of its files and of its secrets.
     pub(super) fn pod_digest(&self, settings: u64) -> Option<u64> {
         let files = self.controllers.digest(Controller::RenderConfigs)?;
-        let secrets = &self.config.as_ref()?.accepted_kubernetes_cas;
+        let config = self.config.as_ref()?;
+        let etcd_cas = self
+            .has_etcd_controllers()
+            .then_some(&config.inputs.etcd.accepted_cas);
+        let secrets = (&config.accepted_kubernetes_cas, etcd_cas);
         Some(digest(&(settings, files, secrets)))
     }
 
