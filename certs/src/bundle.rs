@@ -139,6 +139,7 @@ pub struct SecretsBundle {
     fingerprint: BundleFingerprint,
     os: CertificateAuthority,
     kubernetes: Result<CertificateAuthority, BundleError>,
+    etcd_certificate: Option<String>,
     values: Result<(), ValueError>,
     ca_expiry: Vec<(&'static str, Timestamp)>,
 }
@@ -156,6 +157,10 @@ impl SecretsBundle {
             fingerprint: BundleFingerprint(Sha256::digest(text).into()),
             os,
             kubernetes,
+            etcd_certificate: layout
+                .value("certs.etcd.crt")
+                .and_then(unwrapped)
+                .map(|pem| String::from_utf8_lossy(&pem).into_owned()),
             values: values::check(&layout),
             ca_expiry: ca_expiry(&layout),
         })
@@ -188,6 +193,11 @@ impl SecretsBundle {
     /// When the CAs expire: `talos`, `kubernetes`, `etcd` and `aggregator`. Those that cannot be read are left out.
     pub fn ca_expiry(&self) -> &[(&'static str, Timestamp)] {
         &self.ca_expiry
+    }
+
+    /// The certificate of the CA of etcd as PEM, if the bundle has one.
+    pub fn etcd_certificate(&self) -> Option<&str> {
+        self.etcd_certificate.as_deref()
     }
 
     /// Whether machines need ML-DSA, for the Talos API CA or during a rotation for the other one.

@@ -145,7 +145,7 @@ pub enum ClusterCommand {
     Media(cluster::MediaArgs),
     /// Reboot the machines of a cluster, one batch after the other.
     Reboot(Box<cluster::RebootArgs>),
-    /// Replace the Talos CA or the Kubernetes CA of a cluster, which invalidates all certificates from the old CA.
+    /// Replace the CAs of Talos, Kubernetes or etcd, which invalidates all certificates from the old ones.
     RotateCa(Box<cluster::RotateArgs>),
     /// Shut down all machines of a cluster.
     Shutdown(cluster::ShutdownArgs),

@@ -59,6 +59,13 @@ impl CaPair {
         certificates.first().map(Vec::as_slice) == Some(self.authority.certificate_der().as_ref())
     }
 
+    /// The same, but during a rotation the other CA counts, too.
+    pub fn trusts(&self, certificate: &str) -> bool {
+        let certificates = keys::certificates(certificate.as_bytes());
+        let mut trusted = self.authority.trusted_der();
+        trusted.any(|der| certificates.first().map(Vec::as_slice) == Some(der.as_ref()))
+    }
+
     /// Returns the CA for signing, or an error if it is not valid at `now`.
     pub fn authority(&self, now: Timestamp) -> Result<&CertificateAuthority, BundleError> {
         valid_at(self.part, &self.authority, now)

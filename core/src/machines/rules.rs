@@ -190,13 +190,13 @@ fn contract(facts: &Facts, _: &Settings) -> Option<Hold> {
 
 /// Both the booted Talos and the one that its installer may write must read the CA [cas-fit-talos].
 fn authority(facts: &Facts, settings: &Settings) -> Option<Hold> {
-    let booted = &facts.waiting()?.talos_version;
-    let cluster = facts.cluster.as_ref().ok()?;
-    let text = if let Some(why) = authorities::unsupported_by(booted, cluster) {
-        format!("{why}; boot a newer image")
-    } else {
-        let why = authorities::unsupported_by(&cluster.spec.talos_version, cluster)?;
-        format!("{why}; raise spec.talosVersion of the TalosCluster")
+    let seen = facts.waiting()?;
+    if !authorities::has_post_quantum_ca(facts.cluster.as_ref().ok()?) {
+        return None;
+    }
+    let text = match authorities::post_quantum_problem(&seen.talos_version) {
+        Some(why) => format!("{why}; boot a newer image"),
+        None => authorities::installer_problem(facts.rendered()?, &seen.hardware)?,
     };
     Some(Hold::person(reason::UNSUPPORTED_TALOS_VERSION, text).with_recheck(settings.probe))
 }

@@ -269,7 +269,9 @@ async fn new_cas(
     let mut pairs = Vec::new();
     let mut stored_in = source.secret.clone();
     for &ca in cas {
-        let pair = if let Some(pair) = source.pair(ca, rotated.get(ca))? {
+        let current = CaPair::read(&keychain.bundle(rotated).unwrap_or_default(), part(ca));
+        let current = current.ok().map(|current| current.kind());
+        let pair = if let Some(pair) = source.pair(ca, rotated.get(ca), current)? {
             pair
         } else {
             stored_in = None;
@@ -345,19 +347,27 @@ enum ChosenBy {
 
 impl Source {
     /// Returns the new certificate and key for a CA, or `None` if they must be created. `last` is
-    /// the latest rotation of that CA.
-    fn pair(&self, ca: ClusterCa, last: Option<&RotatedCa>) -> Result<Option<CaPair>> {
+    /// the latest rotation of that CA, and `current` is the kind of its key.
+    fn pair(
+        &self,
+        ca: ClusterCa,
+        last: Option<&RotatedCa>,
+        current: Option<KeyKind>,
+    ) -> Result<Option<CaPair>> {
         let found = match (CaPair::read(&self.file, part(ca)), self.chosen_by) {
             (Ok(pair), ChosenBy::Person) => return Ok(Some(pair)),
             (Err(defect), ChosenBy::Person) => bail!("{}: {defect}", self.description),
             (read, ChosenBy::UnfinishedRotation) => read.ok(),
         };
+        // Nobody has chosen the other CAs in that Secret [never-weaken-a-ca].
+        let is_as_strong =
+            |pair: &CaPair| current.is_none_or(|kind| !pair.kind().is_weaker_than(kind));
         match last {
-            None => Ok(found),
+            None => Ok(found.filter(is_as_strong)),
             // The cluster already uses the CA of a finished rotation, so that CA cannot be the new
             // CA.
             Some(finished @ RotatedCa { pass: None, .. }) => {
-                Ok(found.filter(|pair| !pair.is(&finished.certificate)))
+                Ok(found.filter(|pair| !pair.is(&finished.certificate) && is_as_strong(pair)))
             }
             Some(unfinished @ RotatedCa { pass: Some(_), .. }) => {
                 let same = found.filter(|pair| pair.is(&unfinished.certificate));
@@ -485,4 +495,29 @@ pub fn across_rotation(old: Client, new: Client) -> Client {
         }
     });
     Client::new(service, namespace)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_weaker_ca_is_taken_only_from_a_source_that_the_user_has_named() -> Result<()> {
+        let pair = CaPair::create(part(ClusterCa::Etcd), KeyKind::P256, clock::now())?;
+        for (chosen_by, current, is_taken) in [
+            (ChosenBy::Person, KeyKind::P384, true),
+            (ChosenBy::UnfinishedRotation, KeyKind::P384, false),
+            (ChosenBy::UnfinishedRotation, KeyKind::P256, true),
+        ] {
+            let source = Source {
+                description: String::new(),
+                file: pair.put_into(b"{}", None)?.as_bytes().to_vec(),
+                secret: None,
+                chosen_by,
+            };
+            let taken = source.pair(ClusterCa::Etcd, None, Some(current))?;
+            assert_eq!(taken.is_some(), is_taken, "{current}");
+        }
+        Ok(())
+    }
 }

@@ -12,6 +12,12 @@ use crate::common::version::Feature;
 use crate::common::version::{Minor, is_older, too_old};
 use ichor_crds::{BootImage, Hardware, TalosClusterSpec};
 
+/// Returns the version of Talos that `image` writes to a machine in maintenance mode; `None` if the machine
+/// runs no installer, or the image names no version.
+pub fn installed_version<'a>(image: &'a str, hardware: &Hardware) -> Option<&'a str> {
+    booted_image_if_installing(hardware).and(Installer::parse(image).tag)
+}
+
 /// Returns the installer for a machine in maintenance mode, or `None` if the machine needs none.
 /// The error says why no installer can be chosen.
 ///

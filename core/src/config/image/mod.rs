@@ -19,7 +19,7 @@ mod tests;
 mod upgrade;
 
 pub(crate) use first::first_installer;
-pub use first::{check_first, schematic_to_register};
+pub use first::{check_first, installed_version, schematic_to_register};
 pub(crate) use installer::installer_like_running;
 pub use installer::{Installer, Origin, PUBLIC_FACTORY, running_schematic};
 pub use lost::{KeepExtensions, LostExtensions};

@@ -240,11 +240,8 @@ fn a_machine_in_maintenance_mode_waits_for_the_first_reason() {
 
 /// [cas-fit-talos]
 #[test]
-fn a_new_machine_must_boot_and_install_a_talos_that_reads_the_ca() {
-    for (booted, declared, want) in [
-        ("v1.14.9", "v1.15.0", "boot a newer image"),
-        ("v1.15.0", "v1.14.9", "raise spec.talosVersion"),
-    ] {
+fn a_new_machine_must_boot_a_talos_that_reads_the_ca() {
+    for (booted, is_held) in [("v1.14.9", true), ("v1.15.0", false)] {
         let mut reading = in_maintenance(1);
         if let Reading::Maintenance(seen) = &mut reading {
             booted.clone_into(&mut seen.talos_version);
@@ -252,12 +249,8 @@ fn a_new_machine_must_boot_and_install_a_talos_that_reads_the_ca() {
         let mut facts = facts(machine(1, "controlplane"), reading);
         let cluster = facts.cluster.as_mut().expect("a cluster");
         cluster.status.get_or_insert_default().post_quantum_ca = true;
-        cluster.spec.version_contract = Some("v1.13".to_owned());
-        declared.clone_into(&mut cluster.spec.talos_version);
-        let report = reported(&facts);
-        let (_, found, message) = ready(&report.status);
-        assert_eq!(found, reason::UNSUPPORTED_TALOS_VERSION);
-        assert!(message.contains(want), "{message}");
+        let is_refused = matches!(plan(&facts), Plan::Report(report) if ready(&report.status).2.contains("ML-DSA"));
+        assert_eq!(is_refused, is_held, "{booted}");
     }
 }
 

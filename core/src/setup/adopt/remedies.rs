@@ -62,6 +62,7 @@ fn remedy(input: &Input<'_>, field: &Protected, running: &Config, replaced: &[&s
         || ["cluster.aggregatorCA", "cluster.etcd.ca"].contains(&path.as_str());
     let accepts_other_ca = path.ends_with("acceptedCAs")
         || (path == "KubeAPIServerCAConfig" && matches_bundle("certs.k8s."))
+        || (path == "EtcdCAConfig" && matches_bundle("certs.etcd."))
         || (path == "KubeAggregatorCAConfig" && matches_bundle("certs.k8saggregator."));
     if is_for_control_planes && running.is_worker() {
         format!("A worker does not use {path}, so remove it from this machine {EDIT}")

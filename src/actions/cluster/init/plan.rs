@@ -11,7 +11,7 @@ use crate::actions::machine::approval::{Approval, ApprovalRequest, Installation}
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use futures::future::join_all;
 use ichor_core::MachineExt as _;
-use ichor_core::cluster::authorities::post_quantum_problem;
+use ichor_core::cluster::authorities::{installer_problem, post_quantum_problem};
 use ichor_core::common::version::{Minor, too_old};
 use ichor_core::config::configuration::{self, Objects, Rendered};
 use ichor_core::config::fleet::Fleet;
@@ -260,7 +260,7 @@ impl Init {
         let machines = all.iter().map(|planned| &planned.machine);
         let fleet = Fleet::new(&objects.cluster, machines, &self.request.patches, []);
         fleet.check_first(&objects.machine, &claims)?;
-        check_installer(&objects.machine, &rendered)?;
+        check_installer(&objects.machine, &rendered, self.request.with_pqc)?;
         if let Some(other) = moves_to(address.ip(), &claims) {
             bail!("a patch moves it to {other}. Boot it with that address, and list it there");
         }
@@ -319,8 +319,16 @@ pub fn discovered_machine(
 }
 
 /// Fails if the installer image in a machine's first configuration does not fit the image that the
-/// machine has booted [keep-what-runs].
-pub(crate) fn check_installer(machine: &TalosMachine, rendered: &Rendered) -> Result<()> {
+/// machine has booted [keep-what-runs], or a post-quantum CA [cas-fit-talos].
+pub(crate) fn check_installer(
+    machine: &TalosMachine,
+    rendered: &Rendered,
+    is_post_quantum: bool,
+) -> Result<()> {
+    let hardware = machine.hardware().filter(|_| is_post_quantum);
+    if let Some(why) = hardware.and_then(|hardware| installer_problem(rendered, hardware)) {
+        bail!(why);
+    }
     let config = Config::parse(rendered.text())?;
     match configuration::install_image(&config).zip(machine.hardware()) {
         Some((image, hardware)) => check_first(image, hardware).map_err(anyhow::Error::msg),

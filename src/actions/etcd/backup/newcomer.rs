@@ -3,6 +3,7 @@
 //! A new machine inherits the host name, the static addresses, the labels and the patches of the
 //! control plane that it replaces.
 
+use super::Saved;
 use super::request::Request;
 use crate::access::{Factory, Maintenance};
 use crate::actions::cluster::init::{Candidate, check_installer, discovered_machine};
@@ -11,6 +12,7 @@ use crate::actions::files::git_folder::documents;
 use crate::actions::machine::approval::{ApprovalRequest, Installation};
 use anyhow::{Context as _, Result, bail};
 use ichor_core::MachineExt as _;
+use ichor_core::cluster::authorities::post_quantum_problem;
 use ichor_core::common::version::too_old;
 use ichor_core::config::image::{Source, schematic_to_register};
 use ichor_core::machines::{addresses, is_same};
@@ -19,7 +21,6 @@ use ichor_crds::{
     Hardware, MachineRole, MachineTarget, NodeAddress, TalosClusterSpec, TalosMachine,
     TalosMachineSpec, TalosMachineStatus,
 };
-use ichor_machineconfig::Secrets;
 use kube::ResourceExt as _;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -43,7 +44,7 @@ pub(super) struct Succession {
 /// A machine replaces the control plane with the same identity. Failing that, it replaces the
 /// control plane with the same address, or else the first that is left.
 pub(super) fn plan(
-    (objects, secrets): (&ClusterObjects, &Secrets),
+    (objects, saved): (&ClusterObjects, &Saved),
     old: &mut Vec<TalosMachine>,
     new: &[(NodeAddress, Box<Maintenance>)],
     request: &Request,
@@ -70,7 +71,7 @@ pub(super) fn plan(
         let old = old.with_context(|| {
             format!("no lost control plane is left for {address}. Add it after the restore, with ichor machine add")
         })?;
-        plan_successor((objects, secrets), &old, (*address, seen), request)
+        plan_successor((objects, saved), &old, (*address, seen), request)
             .with_context(|| format!("machine {address}"))
     });
     planned.collect()
@@ -78,7 +79,7 @@ pub(super) fn plan(
 
 /// Builds the TalosMachine for the machine at `address` that replaces the control plane `old`.
 fn plan_successor(
-    (objects, secrets): (&ClusterObjects, &Secrets),
+    (objects, saved): (&ClusterObjects, &Saved),
     old: &TalosMachine,
     (address, seen): (NodeAddress, &Maintenance),
     request: &Request,
@@ -88,6 +89,10 @@ fn plan_successor(
         bail!(
             "it runs Talos {release}, which is older than {contract} of its cluster. Boot a newer image"
         );
+    }
+    let is_post_quantum = saved.own_bundle()?.is_post_quantum();
+    if let Some(why) = post_quantum_problem(&seen.talos_version).filter(|_| is_post_quantum) {
+        bail!("{why}. Boot a newer image");
     }
     let value_for_machine = |values: &[(NodeAddress, String)]| {
         values
@@ -151,8 +156,8 @@ fn plan_successor(
         is_sent: false,
     };
     let objects = with_new_targets(objects, std::slice::from_ref(&succession)).objects(&machine);
-    let first = objects.render_first_despite_harm(secrets)?;
-    check_installer(&machine, &first.rendered)?;
+    let first = objects.render_first_despite_harm(&saved.secrets)?;
+    check_installer(&machine, &first.rendered, is_post_quantum)?;
     if let Some(moved) = moves_to(address.ip(), &first.claims) {
         machine.spec.endpoint = Some(moved.to_string());
     }

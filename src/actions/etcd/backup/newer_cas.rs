@@ -124,8 +124,11 @@ pub(super) fn check_etcd_ca(
     let (Some(running), Ok(own)) = (running, CaPair::read(&saved.text, Part::Etcd)) else {
         return Ok(());
     };
+    let older = saved.older.as_deref();
+    let older = older.and_then(|text| CaPair::read(text, Part::Etcd).ok());
+    let mut known = [Some(&own), older.as_ref()].into_iter().flatten();
     ensure!(
-        running.all().any(|certificate| own.is(certificate)),
+        known.any(|ca| ca.trusts(&running.issuing)) && running.has(own.certificate()),
         "{address} has another etcd CA than the secrets of this restore, so nothing was wiped. {ROTATED_CA_ADVICE}"
     );
     Ok(())
@@ -261,6 +264,17 @@ mod tests {
             let checked = check_etcd_ca(&saved, "10.5.0.2".parse()?, Some(&read(file)?));
             assert_eq!(checked.is_ok(), fits, "{file}");
         }
+        // In the pass Issue, the machine still accepts the CA of the snapshot.
+        let mut config =
+            ichor_machineconfig::Config::parse(&read("v1.15/controlplane-default.yaml")?)?;
+        let new = CaPair::read(read("v1.14/secrets.yaml")?.as_bytes(), Part::Etcd)?;
+        let old = config.trust(ClusterCa::Etcd).context("a CA")?.issuing;
+        let both = Trust {
+            issuing: new.certificate().to_owned(),
+            accepted: vec![old],
+        };
+        config.set_trust(ClusterCa::Etcd, &both, new.key());
+        assert!(check_etcd_ca(&saved, "10.5.0.2".parse()?, Some(&config.to_yaml())).is_err());
         Ok(())
     }
 

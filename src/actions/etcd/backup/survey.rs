@@ -13,7 +13,6 @@ use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use futures::future::join_all;
 use ichor_core::MachineExt as _;
 use ichor_core::backup::{KEYS_NOT_RUNNING, RecordedKeys};
-use ichor_core::cluster::authorities::post_quantum_problem;
 use ichor_core::cluster::vip;
 use ichor_core::cluster::volumes::Wipe;
 use ichor_core::common::text::host_of;
@@ -185,14 +184,9 @@ pub(super) async fn survey(
         !snapshot_keys.is_some_and(|snapshot_keys| snapshot_keys.are_missing_on(machines.iter())),
         KEYS_NOT_RUNNING
     );
-    for (address, seen) in new.iter().filter(|_| saved.bundle.is_post_quantum()) {
-        if let Some(why) = post_quantum_problem(&seen.talos_version) {
-            bail!("machine {address}: {why}. Boot a newer image");
-        }
-    }
     let newcomers = match &saved.objects {
         Some(objects) => newcomer::plan(
-            (objects, &saved.secrets),
+            (objects, saved),
             &mut unmatched_control_planes,
             &new,
             request,

@@ -193,6 +193,10 @@ fn has_ca(cluster: &Managed, ca: &CaPair, now: Timestamp) -> bool {
     let in_use = [cluster.bundle.os_ca(now), cluster.bundle.kubernetes_ca(now)];
     let mut rotated = cluster.object.rotated_cas().all();
     rotated.any(|(_, record)| ca.is(&record.certificate))
+        || cluster
+            .bundle
+            .etcd_certificate()
+            .is_some_and(|own| ca.is(own))
         || in_use
             .iter()
             .flatten()

@@ -119,7 +119,7 @@ async fn a_cluster_with_an_ml_dsa_ca_is_restored_from_before_and_after_a_rotatio
     let new = home.cluster.fleet.add(spare).await?;
     let serial = new.disks().first().context("a disk")?.serial.clone();
     let restore = format!(
-        "ichor backup restore --from {}/backups/prod --ca-file ca.crt -i key.txt --yes --control-planes {1} --fingerprint {1}={2} --disk {1}={serial}",
+        "rm -r ichor-restore && ichor backup restore --from {}/backups/prod --ca-file ca.crt -i key.txt --yes --control-planes {1} --fingerprint {1}={2} --disk {1}={serial}",
         home.desk.s3.endpoint,
         new.address(),
         new.fingerprint()

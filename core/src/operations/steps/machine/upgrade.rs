@@ -6,6 +6,7 @@
 //! TalosMachine, where it outlives the operation.
 
 use crate::MachineExt as _;
+use crate::cluster::authorities;
 use crate::common::text::listed;
 use crate::common::version::Feature;
 use crate::config::image::Upgrade;
@@ -86,6 +87,12 @@ impl Software {
         let Some(goal) = &task.terms.upgrade else {
             return Ok(None);
         };
+        // The CA may have been rotated while a downgrade was paused [cas-fit-talos].
+        if let Some(why) = authorities::unsupported_by(&goal.upgrade.version, connection.cluster())
+            && Feature::PostQuantumCa.is_in(&connection.report().version)
+        {
+            return Err(StepError::Fail(format!("{why}. Cancel the operation")));
+        }
         let image = connection.image().await?;
         let settings = connection.install_settings().await?;
         let report = connection.report();

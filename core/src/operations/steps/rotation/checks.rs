@@ -272,6 +272,10 @@ impl CaChecks {
             Self::Etcd(EtcdChecks {
                 uses_cas: false, ..
             }) => Some("etcd or the API server does not use the CAs of this pass yet".to_owned()),
+            Self::Kubernetes {
+                controllers: Some(Controllers::Pending(pod)),
+                ..
+            } => Some(format!("{} is not ready with the new CA", pod.name())),
             // A machine that was not healthy before the pass need not be healthy afterwards.
             Self::Kubernetes { .. } | Self::Etcd(_) if task.entry.was_healthy != Some(true) => None,
             Self::Etcd(etcd) => etcd.problem.clone(),
@@ -279,10 +283,6 @@ impl CaChecks {
                 health: Err(problem),
                 ..
             } => Some(problem.clone()),
-            Self::Kubernetes {
-                controllers: Some(Controllers::Pending(pod)),
-                ..
-            } => Some(format!("{} is not ready with the new CA", pod.name())),
             Self::Kubernetes {
                 health: Ok(heartbeat),
                 ..

@@ -104,6 +104,12 @@ fn restart_workloads<F: Proof>(
 ) -> Action<F> {
     let mut workloads = network.workloads;
     let mut unfinished = None;
+    let left_to_user = workloads
+        .iter()
+        .find(|workload| {
+            workload.manual_selector.is_some() && !(workload.is_restarted && workload.is_rolled_out)
+        })
+        .map(describe_unfinished);
     let is_resumed_after_failure =
         task.entry.ignored_on_resume == Some(IgnoredProblem::PodsNotRestarted);
     if !is_resumed_after_failure {
@@ -121,7 +127,7 @@ fn restart_workloads<F: Proof>(
     workloads.retain(|workload| !workload.is_restarted);
     let then = move |task: &Task, result: Result<(), String>| match result.err().or(unfinished) {
         Some(why) => wait_or_fail(task, &why),
-        None => task.finished(None),
+        None => task.finished(left_to_user.as_deref()),
     };
     Action::RestartWorkloads {
         workloads,
@@ -154,7 +160,7 @@ fn wait_or_fail<F>(task: &Task, why: &str) -> Progress<F> {
         return task.watching(why);
     }
     let mut progress = task.halted(Halt::Fail(format!(
-        "after {}, {why}. Repair that, or resume the operation: it then restarts the Pods again, and waits for none",
+        "after {}, {why}. Repair that, or resume the operation: it then restarts the Pods that it can, and waits for none",
         in_words(task.limits.overdue)
     )));
     progress.entry.ignored_on_resume = Some(IgnoredProblem::PodsNotRestarted);

@@ -95,7 +95,7 @@ fn a_pass_ends_when_the_next_credentials_work_and_the_machine_is_as_before() {
     let refused: Change = |fake| fake.client = Some(("new-talos", Some(Cause::Rejected)));
     let silent: Change = |fake| *fake = fake.clone().failing(Cause::Unreachable);
     let sick: Change = |fake| fake.problem = Some("not ready".to_owned());
-    let rows: [(ClusterCa, RotationPass, &str, u16, Change, &str); 41] = [
+    let rows: [(ClusterCa, RotationPass, &str, u16, Change, &str); 42] = [
         (Talos, Accept, "pending", 100, old, "advances"),
         (Talos, Accept, "none", 100, old, "requests"),
         (Talos, Accept, "recorded", 105, old, "watches"),
@@ -126,6 +126,7 @@ fn a_pass_ends_when_the_next_credentials_work_and_the_machine_is_as_before() {
         (Kubernetes, Issue, "accepted", 160, |fake| on_1_15(fake, PENDING), "watches: kube-controller-manager is not ready"),
         (Kubernetes, Issue, "accepted", 160, |fake| on_1_15(fake, Controllers::Unreported), "done: Talos does not report"),
         (Kubernetes, Accept, "accepted", 160, |fake| on_1_15(fake, PENDING), "done"),
+        (Kubernetes, Issue, "pending", 160, |fake| on_1_15(fake, PENDING), "watches: kube-controller-manager is not ready"),
         (Talos, Accept, "none", 100, |fake| { lacks_pass(fake, [true; 3]); Arc::make_mut(&mut fake.cas).cas[0].is_post_quantum = true; }, "fails: the cluster's ML-DSA CA needs"),
         (Etcd, Accept, "recorded", 110, |fake| lacks_pass(fake, [true; 3]), "requests"),
         (Etcd, Accept, "recorded", 110, |fake| lacks_pass(fake, [false, true, true]), "requests"),
@@ -224,6 +225,7 @@ fn workloads_restart_one_at_a_time_and_pods_that_never_restart_need_a_person() {
     let rolling = pods(&[workload("flannel", true, false), workload("dns", false, true)]);
     let on_delete = pods(&[Workload { manual_selector: Some("k8s-app=cilium".to_owned()), ..workload("cilium", false, true) }]);
     for (now, is_resumed, pods, restarted, want) in [
+        (110, true, on_delete.clone(), "cilium", "done: DaemonSet kube-system/cilium has OnDelete"),
         (110, false, on_delete, "cilium", "watches: DaemonSet kube-system/cilium has OnDelete"),
         (110, false, old_ca.clone(), "", "watches: kube-root-ca.crt still has the old CA in the namespaces shop"),
         (110, false, pods(&[workload("proxy", true, true), workload("flannel", false, true), workload("dns", false, true)]), "flannel", "watches"),
