@@ -57,7 +57,8 @@ impl Downgrade<'_> {
                 format!("Talos {target} cannot read contract {contract} of the cluster")
             }),
             authorities::unsupported_by(self.version, self.cluster).map(|why| {
-                format!("{why}: first run ichor cluster rotate-ca --talos --with-pqc=false")
+                let name = self.cluster.metadata.name.as_deref().unwrap_or_default();
+format!("{why}: first run ichor cluster rotate-ca {name} --talos --with-pqc=false")
             }),
             would_be_upgraded_again.then(|| {
                 format!(

@@ -46,8 +46,8 @@ pub(super) async fn warnings(
     } else {
         None
     };
-    rotation
-        .cas()
+    ClusterCa::ALL
+        .into_iter()
         .filter_map(|ca| earlier_rotation_warning(cluster, rotation, ca))
         .chain(old_contract)
         .chain(orphans)
@@ -113,16 +113,26 @@ fn earlier_rotation_warning(
     ca: ClusterCa,
 ) -> Option<String> {
     let last_rotation = cluster.rotated_cas().get(ca)?;
+    let finish = format!(
+        "ichor cluster rotate-ca {} --{}",
+        cluster.name_any(),
+        ca.field()
+    );
+    if !rotation.cas().any(|named| named == ca) {
+        return last_rotation.pass.map(|_| {
+            format!("the rotation of the {ca} is not finished, and the new secrets bundle fits only once it is: {finish}")
+        });
+    }
     Some(match last_rotation.pass {
         Some(pass) if last_rotation.secret == rotation.secret_ref.name => format!(
             "this continues the rotation of the {ca} at pass {pass:?}, and skips earlier passes"
         ),
         Some(_) => format!(
-            "the rotation to the {ca} in Secret {} is not finished. Ichor refuses another one, unless the machines have it already",
+            "the rotation to the {ca} in Secret {} is not finished. Unless the machines already use your new CA, this operation will fail. First run {finish}",
             last_rotation.secret
         ),
         None => format!(
-            "the {ca} was rotated before, to that in Secret {}",
+            "the {ca} was rotated before, and the current one is in Secret {}",
             last_rotation.secret
         ),
     })

@@ -164,7 +164,7 @@ impl Rotation {
             std::fs::read(&bundle).is_ok_and(|existing| existing != self.bundle.as_bytes());
         ensure!(
             !has_other_bundle,
-            "{} has other keys, and is not replaced; choose another folder with --out",
+            "{} is a secrets bundle with other keys, perhaps from before another rotation, and is not replaced; choose another folder with --out",
             bundle.display()
         );
         ensure!(
@@ -282,9 +282,19 @@ async fn new_cas(
         let is_post_quantum = pair.kind().is_post_quantum();
         ensure!(
             ca != ClusterCa::Talos || with_pqc.is_none_or(|wanted| wanted == is_post_quantum),
-            "an unfinished rotation gives the {ca} a key of the kind {}, which contradicts --with-pqc. Finish it without that flag, and then rotate again",
-            pair.kind()
+            "an unfinished rotation gives the {ca} a key of the kind {}, which contradicts --with-pqc={}. Finish it without that flag, and then rotate again",
+            pair.kind(),
+            !is_post_quantum
         );
+        // The version of a machine is unknown while it has a CA that Ichor is about to take over.
+        let mut known = machines.to_vec();
+        known.retain(|machine| machine.talos_version().is_some());
+        let is_begun = rotated
+            .get(ca)
+            .is_some_and(|last| pair.is(&last.certificate));
+        if let Some(why) = rotation_refusal(ca, is_post_quantum, &known).filter(|_| !is_begun) {
+            bail!("{}: {why}", source.description);
+        }
         pairs.push((ca, pair));
     }
     Ok(NewCas { pairs, stored_in })

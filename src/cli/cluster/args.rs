@@ -91,9 +91,9 @@ pub struct CreateArgs {
 }
 
 /// The settings of a new cluster, which `ichor init` has as well.
-#[derive(Debug, clap::Args)]
+#[derive(Clone, Debug, clap::Args)]
 pub struct SettingsArgs {
-    /// Expected Talos version. Without an installer image, a machine installs the version it booted [default: v1.14.0, or v1.15.0 with --with-pqc; ichor init takes a later release that all machines have booted].
+    /// Expected Talos version. Without an installer image, a machine installs the version it booted [default: v1.14.0, or v1.15.0 with an ML-DSA CA; ichor init takes a later release that all machines have booted].
     #[arg(long, value_name = "VERSION")]
     talos_version: Option<String>,
     /// Give the CA of the Talos API a post-quantum ML-DSA key. Machines and talosctl then need Talos 1.15.
@@ -183,8 +183,13 @@ impl CreateArgs {
         self.bootstrap || self.bundle.is_none()
     }
 
-    /// Builds the TalosCluster that uses this Secret.
-    pub fn cluster(&self, secret: &Secret) -> TalosCluster {
+    /// Builds the TalosCluster that uses this Secret. An ML-DSA CA in its bundle counts as `--with-pqc`.
+    pub fn cluster(&self, secret: &Secret, is_post_quantum: bool) -> anyhow::Result<TalosCluster> {
+        let settings = SettingsArgs {
+            with_pqc: is_post_quantum,
+            ..self.settings.clone()
+        };
+        settings.check()?;
         let discovery = Discovery {
             addresses: texts(&self.discovery_addresses),
             cidrs: texts(&self.discovery_cidrs),
@@ -194,11 +199,11 @@ impl CreateArgs {
             discovery: (discovery != Discovery::default()).then_some(discovery),
             bootstrap: self.is_new(),
             kubernetes_access: self.kubernetes_access.into(),
-            ..self.settings.spec(self.endpoint.clone(), secret.name_any())
+            ..settings.spec(self.endpoint.clone(), secret.name_any())
         };
         let mut cluster = TalosCluster::new(&self.name, spec);
         cluster.metadata.namespace = secret.namespace();
-        cluster
+        Ok(cluster)
     }
 }
 
@@ -215,7 +220,7 @@ impl SettingsArgs {
         let feature = Feature::PostQuantumCa;
         anyhow::ensure!(
             !self.with_pqc || feature.is_in(&self.talos_version()),
-            "--with-pqc needs Talos {} or later; remove it, or change --talos-version",
+            "an ML-DSA CA, from --with-pqc or --bundle, needs Talos {} or later; change --talos-version",
             feature.since()
         );
         Ok(())
@@ -334,7 +339,7 @@ mod tests {
         };
         let mut secret = bundle_secret("prod", "ichor-system", "");
         secret.metadata.name = Some("prod-bundle".to_owned());
-        let cluster = args.cluster(&secret);
+        let cluster = args.cluster(&secret, false).expect("a cluster");
         assert_eq!(cluster.metadata.namespace.as_deref(), Some("ichor-system"));
         Ok(serde_json::to_value(cluster.spec).expect("JSON"))
     }

@@ -24,16 +24,14 @@ use kube::ResourceExt as _;
 pub async fn create(args: &CreateArgs) -> anyhow::Result<Outcome> {
     args.settings.check()?;
     if args.dry_run == DryRun::Client {
-        let secret = new_secret(args)?;
-        let cluster = args.cluster(&secret);
+        let (secret, cluster) = new_objects(args)?;
         check_object(&cluster).await?;
         return report(args, &secret, &cluster);
     }
     let (client, namespace) = (args.kube.client().await?, args.kube.namespace());
     refuse_existing(&client, namespace, &args.name).await?;
     // Nothing has been created so far, so signals still end the process directly.
-    let secret = new_secret(args)?;
-    let cluster = args.cluster(&secret);
+    let (secret, cluster) = new_objects(args)?;
     if args.dry_run == DryRun::Server {
         let secret = object::create(&client, &secret, true).await?;
         let cluster = object::create(&client, &cluster, true).await?;
@@ -64,15 +62,19 @@ pub async fn create(args: &CreateArgs) -> anyhow::Result<Outcome> {
     }
 }
 
-/// Builds the Secret with the bundle of `--bundle`, or with a new one.
-fn new_secret(args: &CreateArgs) -> anyhow::Result<Secret> {
-    let (name, namespace) = (&args.name, args.kube.namespace());
+/// Builds the Secret with the bundle of `--bundle`, or with a new one, and the TalosCluster.
+fn new_objects(args: &CreateArgs) -> anyhow::Result<(Secret, TalosCluster)> {
+    let objects = |text: &str, is_post_quantum| {
+        let secret = bundle_secret(&args.name, args.kube.namespace(), text);
+        let cluster = args.cluster(&secret, is_post_quantum)?;
+        Ok((secret, cluster))
+    };
     let Some(path) = &args.bundle else {
         let mut screen = Screen::on_stderr();
         screen.show_spinner("creating the keys of the cluster");
         let created = new_bundle(&args.settings.talos_version(), args.settings.with_pqc);
         screen.clear_spinner();
-        return Ok(bundle_secret(name, namespace, &created?));
+        return objects(&created?, args.settings.with_pqc);
     };
     let text = file::input(path, CONTENT)?;
     let unusable = || format!("{} cannot be used", file::name(path));
@@ -82,7 +84,7 @@ fn new_secret(args: &CreateArgs) -> anyhow::Result<Secret> {
         bundle.check_values().with_context(unusable)?;
         Secrets::parse(&text).with_context(unusable)?;
     }
-    Ok(bundle_secret(name, namespace, &text))
+    objects(&text, bundle.is_post_quantum())
 }
 
 /// Prints the names of the objects like `kubectl create`, or only the TalosCluster, because the Secret contains keys [never-show-secrets]. For

@@ -29,7 +29,7 @@ pub struct RotateArgs {
     /// Rotate the CA of etcd, which needs contract v1.15. etcd and the API server restart twice on each control plane.
     #[arg(long, group = "cas")]
     etcd: bool,
-    /// Give the Talos CA a post-quantum ML-DSA key, which needs Talos 1.15 on each machine. With "false", go back to P-384 [default: keep the kind of the key].
+    /// Give the Talos CA a post-quantum ML-DSA key, which needs Talos 1.15 on each machine. --with-pqc=false replaces such a key with P-384. By default, only an ML-DSA key is followed by another.
     #[arg(long, value_name = "true|false", hide_possible_values = true, num_args = 0..=1, require_equals = true, default_missing_value = "true",
           conflicts_with_all = ["from", "secret"])]
     with_pqc: Option<bool>,
@@ -98,7 +98,7 @@ pub async fn rotate(args: &RotateArgs) -> anyhow::Result<Outcome> {
     let (bundle_path, kubeconfig_path) = rotation.write(&folder)?;
     rotation.store(&client).await?;
     let stored_message = format!(
-        "Secret {} has the new CAs, and {} is the new secrets bundle. It is NOT ENCRYPTED, and no manifest, so do not commit it. \
+        "Secret {} has the new CAs, and {} is the new secrets bundle. It is NOT ENCRYPTED, so do not commit it. \
          If Secret {} is in Git, encrypt a new one from ichor cluster export --for-git when the rotation is completed: docs/guides/rotate-cas.md#update-git",
         rotation.secret,
         bundle_path.display(),

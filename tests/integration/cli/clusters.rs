@@ -138,6 +138,14 @@ async fn a_new_cluster_with_pqc_needs_talos_1_15_and_talos_accepts_its_keys() ->
     ];
     let (made, report) = oracle::run(&talosconfig).await?;
     ensure!(made, "{report}");
+    let same_keys = ["--bundle", text(file.path())?, "--dry-run"];
+    for (flag, code, words) in [
+        ("--talos-version=v1.14.9", 1, "needs Talos v1.15"),
+        ("-oyaml", 0, "talosVersion: v1.15.0"),
+    ] {
+        let output = create(&pia, "twin", &[&same_keys[..], &[flag]].concat(), "").await?;
+        check_output(&output, code, &[words])?;
+    }
     ichor_ground::eventually("the status", async || {
         let cluster = object("taloscluster", "quantum")
             .await?

@@ -196,7 +196,7 @@ impl Planner for Stage<'_> {
         let sentences: Vec<_> = self.block.cas().map(describe).collect();
         let secret = &self.block.secret_ref.name;
         let result = format!(
-            "{} If the secrets bundle is in Git, replace it, or a namespace that is rebuilt from Git has no key for the machines \
+            "{} If the secrets bundle is in Git, replace it, or a namespace that is rebuilt from Git has outdated keys \
              (docs/guides/rotate-cas.md#update-git). Keep Secret {secret}, which has the new keys",
             sentences.join(" ")
         );

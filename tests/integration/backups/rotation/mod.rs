@@ -710,6 +710,20 @@ async fn a_deleted_rotation_is_continued_and_that_of_another_tool_is_taken_over(
         one_line(&status).contains("rotate-ca home --talos --kubernetes"),
         "{status:?}"
     );
+    let only_talos = "ichor cluster rotate-ca home --talos --dry-run";
+    let words = ["the rotation of the Kubernetes CA is not finished"];
+    check_output(&home.desk.sh(only_talos, "").await?, 0, &words)?;
+    let quantum = CaPair::create(
+        Part::TalosApi,
+        KeyKind::MlDsa65,
+        ichor::runtime::clock::now(),
+    )?;
+    let from_file = format!("{only_talos} --from -");
+    let refused = home
+        .desk
+        .sh(&from_file, &quantum.put_into(b"{}", None)?)
+        .await?;
+    check_output(&refused, 1, &["needs Talos v1.15"])?;
     let plan = home.desk.sh(&format!("{rotate} --dry-run"), "").await?;
     check_output(
         &plan,
