@@ -697,9 +697,15 @@ async fn a_deleted_rotation_is_continued_and_that_of_another_tool_is_taken_over(
     ))
     .await?;
     worker.power_on();
+    eventually("the correction of the worker", async || {
+        let trust = home.trust(ClusterCa::Kubernetes)?;
+        Ok(
+            (trust.len() == 2 && trust[0] == trust[1] && trust[0].accepted.len() == 1)
+                .then_some(()),
+        )
+    })
+    .await?;
     home.converged(2).await?;
-    let trust = home.trust(ClusterCa::Kubernetes)?;
-    ensure!(trust[0] == trust[1] && trust[0].accepted.len() == 1);
     ensure!(
         home.ok("ichor cluster show home")
             .await?
