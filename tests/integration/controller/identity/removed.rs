@@ -45,7 +45,7 @@ async fn a_control_plane_removed_from_etcd_is_wiped_at_stage_booting() -> Result
 
 #[tokio::test]
 async fn a_control_plane_removed_from_etcd_is_also_wiped_ungracefully() -> Result<()> {
-    wipe_removed_member(ClusterSetup::new("removed-too"), true).await
+    wipe_removed_member(ClusterSetup::with_talos_1_14("removed-too"), true).await
 }
 
 async fn wipe_removed_member(base: ClusterSetup, ungraceful: bool) -> Result<()> {
