@@ -663,6 +663,25 @@ async fn the_controller_restores_a_snapshot_from_before_a_rotation() -> Result<(
     home.have_only("new/secrets.yaml")
 }
 
+/// The machines of `home` run Talos 1.14, and the rotation of the Kubernetes CA is not finished.
+async fn check_plans_for_the_talos_ca(home: &Home) -> Result<()> {
+    let only_talos = "ichor cluster rotate-ca home --talos --dry-run";
+    let words = ["the rotation of the Kubernetes CA is not finished"];
+    check_output(&home.desk.sh(only_talos, "").await?, 0, &words)?;
+    let quantum = CaPair::create(
+        Part::TalosApi,
+        KeyKind::MlDsa65,
+        ichor::runtime::clock::now(),
+    )?;
+    let from_file = format!("{only_talos} --from -");
+    let refused = home
+        .desk
+        .sh(&from_file, &quantum.put_into(b"{}", None)?)
+        .await?;
+    check_output(&refused, 1, &["needs Talos v1.15"])?;
+    Ok(())
+}
+
 /// [rotate-in-passes] [keys-never-change]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_deleted_rotation_is_continued_and_that_of_another_tool_is_taken_over() -> Result<()> {
@@ -716,20 +735,7 @@ async fn a_deleted_rotation_is_continued_and_that_of_another_tool_is_taken_over(
         one_line(&status).contains("rotate-ca home --talos --kubernetes"),
         "{status:?}"
     );
-    let only_talos = "ichor cluster rotate-ca home --talos --dry-run";
-    let words = ["the rotation of the Kubernetes CA is not finished"];
-    check_output(&home.desk.sh(only_talos, "").await?, 0, &words)?;
-    let quantum = CaPair::create(
-        Part::TalosApi,
-        KeyKind::MlDsa65,
-        ichor::runtime::clock::now(),
-    )?;
-    let from_file = format!("{only_talos} --from -");
-    let refused = home
-        .desk
-        .sh(&from_file, &quantum.put_into(b"{}", None)?)
-        .await?;
-    check_output(&refused, 1, &["needs Talos v1.15"])?;
+    check_plans_for_the_talos_ca(&home).await?;
     let plan = home.desk.sh(&format!("{rotate} --dry-run"), "").await?;
     check_output(
         &plan,
